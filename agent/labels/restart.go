@@ -20,7 +20,7 @@ const explicitlyStopped = nerdctlstate.ExplicitlyStopped
 // The labels of containerd's restart monitor.
 const (
 	restartStatus = "containerd.io/restart.status"
-	restartPolicy = "containerd.io/restart.policy"
+	restartPolicy = nerdctlstate.RestartPolicy
 )
 
 // RestartedByContainerd reports whether containerd's restart monitor will restart the container after its task has exited.

@@ -50,6 +50,11 @@ func (d *deployment) apply(ctx context.Context, want Creation, steps []step) (er
 		return nil
 	}
 	for _, s := range steps {
+		if s.action == actionCreate || s.action == actionRecreate {
+			d.disableRestarts(ctx, s.containers) // This must precede the steps that stop these containers.
+		}
+	}
+	for _, s := range steps {
 		want.Inherited = s.inherited
 		if s.losesVolumes {
 			d.env.Warn("service %s: its replicas get new anonymous volumes; with --engine docker they would keep theirs", want.Service)

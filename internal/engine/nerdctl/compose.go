@@ -41,6 +41,8 @@ type Compose struct {
 	log     composeLog
 	cluster *compose.Cluster
 	invalid error // the error from parsing the command line
+
+	restartsDisabled []Container // the containers whose restart policy this command has switched off
 }
 
 // NewCompose parses the arguments of `stellar compose`. path is the path of the nerdctl program. Parse errors are reported later, by Run.
@@ -63,6 +65,14 @@ func (c *Compose) HasProject(ctx context.Context, name string) (bool, error) {
 
 // Run implements compose.Engine.
 func (c *Compose) Run(ctx context.Context) error {
+	err := c.run(ctx)
+	if err != nil {
+		c.restoreRestarts(ctx)
+	}
+	return err
+}
+
+func (c *Compose) run(ctx context.Context) error {
 	if c.invalid != nil {
 		return api.Errorf(api.CodeInvalid, "%w", c.invalid).WithHint("`nerdctl compose --help` lists the flags")
 	}
@@ -286,6 +296,7 @@ func (c *Compose) remove(ctx context.Context, containers []Container) error {
 	if _, err := c.stopOutsiders(ctx, containers); err != nil {
 		return err
 	}
+	c.disableRestarts(ctx, containers)
 	if err := c.stop(ctx, containers); err != nil {
 		return err
 	}

@@ -233,6 +233,7 @@ func (c *Compose) removeNew(ctx context.Context, before []Container) error {
 	created := where(now, func(k Container) bool {
 		return !slices.ContainsFunc(before, func(old Container) bool { return old.Name == k.Name })
 	})
+	c.disableRestarts(ctx, created)
 	_ = c.stop(ctx, created) // Try a graceful stop first, because a database may be initialising its volume.
 	return c.each(ctx, "Removing", created, "rm", "--force", "--volumes")
 }
@@ -268,6 +269,7 @@ func (c *Compose) down(ctx context.Context, cl *client.Client) error {
 	if err := c.remove(ctx, others); err != nil {
 		return err
 	}
+	c.disableRestarts(ctx, replicasOf(existing, services...))
 	if seconds := c.line.Value("timeout"); seconds != "" {
 		if err := c.runCompose(append(c.line.Compose(nil, "stop", "--timeout="+seconds, "--"), services...)); err != nil {
 			return err

@@ -25,6 +25,9 @@ const (
 // ExplicitlyStopped is a label whose value is "false" after a start, "true" after stop or kill, and absent before the first start.
 const ExplicitlyStopped = "containerd.io/restart.explicitly-stopped"
 
+// RestartPolicy is the label in which containerd's restart monitor finds a container's policy, such as "always".
+const RestartPolicy = "containerd.io/restart.policy"
+
 // NoNetwork is the value of the Networks label for --net none. In that mode, nerdctl records other network flags but does not apply them.
 const NoNetwork = `["none"]`
 

@@ -1,0 +1,77 @@
+package integration
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// slowReplicas is a project with two replicas that log their starts in the project's folder. One replica stops at once. The
+// other takes three seconds, which gives containerd the time to restart the first.
+const slowReplicas = composeServer + `
+services:
+  db:
+    <<: *server
+    restart: always
+    stop_signal: SIGTERM
+    deploy: {replicas: "${REPLICAS:-2}"}
+    volumes: [".:/project"]
+    user: ${DB_USER:-root}
+    command:
+      - sh
+      - -c
+      - |
+        mkdir /project/slow-$VERSION && delay=3
+        trap 'sleep $${delay:-0}; exit' TERM
+        echo $VERSION >>/project/starts
+        sleep infinity & wait
+`
+
+// TestComposeRemovesWithoutRestart: a container with `restart: always` does not start again between its stop and its removal.
+// A container that outlives a failed command keeps its policy.
+func TestComposeRemovesWithoutRestart(t *testing.T) {
+	t.Parallel()
+	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	d := b.project("shop", slowReplicas)
+	starts := func() string {
+		log, _ := os.ReadFile(filepath.Join(d.path, "starts")) // The file is missing until the first start.
+		return strings.Join(strings.Fields(string(log)), " ")
+	}
+	up := func(version string) {
+		t.Helper()
+		d.write(".env", "VERSION="+version+"\n")
+		d.compose("up", "-d")
+		b.eventually("both replicas have started", func() error {
+			if !strings.HasSuffix(starts(), version+" "+version) {
+				return errors.New("starts: " + starts())
+			}
+			return nil
+		})
+	}
+	up("1")
+	up("2")
+	if got := starts(); got != "1 1 2 2" {
+		t.Fatalf("after an update, the versions have started as %q, want each twice", got)
+	}
+	d.compose("down", "--timeout", "10")
+	if got, left := starts(), b.nerd("ps", "-aq"); got != "1 1 2 2" || left != "" {
+		t.Fatalf("after down, the versions have started as %q, and these containers are left: %s", got, left)
+	}
+
+	up("3")
+	d.write(".env", "VERSION=4\nDB_USER=missing\nREPLICAS=1\n") // The second replica would be removed last.
+	if r := d.try("up", "-d"); r.code == 0 {
+		t.Fatalf("up accepts a user that the image lacks: %v", r)
+	}
+	survivors := strings.Fields(b.nerd("ps", "-aq"))
+	if len(survivors) == 0 {
+		t.Fatal("no container has outlived the failed update")
+	}
+	for _, id := range survivors {
+		if policy := b.nerd("inspect", "--format", `{{index .Config.Labels "containerd.io/restart.policy"}}`, id); policy != "always\n" {
+			t.Errorf("after a failed update, container %s has the restart policy %q", id, policy)
+		}
+	}
+}
