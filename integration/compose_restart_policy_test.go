@@ -3,10 +3,12 @@
 package integration
 
 import (
+	"bufio"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -67,13 +69,49 @@ func TestComposeRemovesWithoutRestart(t *testing.T) {
 	if r := d.try("up", "-d"); r.code == 0 {
 		t.Fatalf("up accepts a user that the image lacks: %v", r)
 	}
-	survivors := strings.Fields(b.nerd("ps", "-aq"))
-	if len(survivors) == 0 {
-		t.Fatal("no container has outlived the failed update")
+	b.wantPolicyAlways()
+}
+
+// TestComposeInterruptedKeepsPolicy: after Ctrl-C or a dropped SSH connection in the middle of an update, every container
+// still has `restart: always`.
+func TestComposeInterruptedKeepsPolicy(t *testing.T) {
+	t.Parallel()
+	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGHUP} {
+		t.Run(signal.String(), func(t *testing.T) {
+			t.Parallel()
+			b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+			d := b.project("shop", slowReplicas)
+			d.write(".env", "VERSION=1\n")
+			d.compose("up", "-d")
+			d.write(".env", "VERSION=2\n")
+			cmd := d.composeCommand("up", "-d")
+			output, err := cmd.StderrPipe()
+			if err := errors.Join(err, cmd.Start()); err != nil {
+				t.Fatal(err)
+			}
+			isStopping := false
+			for lines := bufio.NewScanner(output); !isStopping && lines.Scan(); {
+				isStopping = strings.Contains(lines.Text(), "Stopping container")
+			}
+			if err := errors.Join(cmd.Process.Signal(signal), output.Close()); err != nil || !isStopping {
+				t.Fatalf("up has ended before it stopped a container: %v", err)
+			}
+			_ = cmd.Wait() // The update may complete or fail.
+			b.wantPolicyAlways()
+		})
 	}
-	for _, id := range survivors {
+}
+
+// wantPolicyAlways checks that the node has containers, and that each has the restart policy "always".
+func (b *composeBed) wantPolicyAlways() {
+	b.t.Helper()
+	ids := strings.Fields(b.nerd("ps", "-aq"))
+	if len(ids) == 0 {
+		b.t.Fatal("no container is left")
+	}
+	for _, id := range ids {
 		if policy := b.nerd("inspect", "--format", `{{index .Config.Labels "containerd.io/restart.policy"}}`, id); policy != "always\n" {
-			t.Errorf("after a failed update, container %s has the restart policy %q", id, policy)
+			b.t.Errorf("container %s has the restart policy %q", id, policy)
 		}
 	}
 }

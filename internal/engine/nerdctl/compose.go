@@ -88,6 +88,12 @@ func (c *Compose) run(ctx context.Context) error {
 	if err := c.load(ctx); err != nil {
 		return err
 	}
+	isDetachedUp := verb == "up" && (c.line.Switch("detach") || c.line.Switch("wait"))
+	if isDetachedUp || verb == "down" {
+		// A dropped SSH connection must not leave containers stopped, or without their restart policy.
+		c.env.SurviveHangup()
+		c.log.To = c.env.Stderr
+	}
 	if c.line.Creates() {
 		return c.up(ctx)
 	}

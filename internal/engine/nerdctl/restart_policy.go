@@ -2,6 +2,7 @@ package nerdctl
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"stellar.io/stellar/internal/engine"
@@ -26,7 +27,8 @@ func (c *Compose) restoreRestarts(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engine.WaitTimeout)
 	defer cancel()
 	c.setRestartPolicy(ctx, c.restartsDisabled, "always", func(name string, err error) {
-		c.env.Warn("cannot switch the restart policy of the container %s back on: %v; run `nerdctl update --restart=always %[1]s`", name, err)
+		fix := shellCommand(slices.Concat([]string{"nerdctl"}, c.line.global, []string{"update", "--restart=always", name}))
+		c.env.Warn("cannot switch the restart policy of the container %s back on: %v; run `%s`", name, err, fix)
 	})
 }
 
