@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -72,34 +73,77 @@ func TestComposeRemovesWithoutRestart(t *testing.T) {
 	b.wantPolicyAlways()
 }
 
-// TestComposeInterruptedKeepsPolicy: after Ctrl-C or a dropped SSH connection in the middle of an update, every container
-// still has `restart: always`.
+// TestComposeInterruptedKeepsPolicy: Ctrl-C in the middle of an update leaves every container with `restart: always`. After
+// SIGKILL, the command that the manual names restores the policy.
 func TestComposeInterruptedKeepsPolicy(t *testing.T) {
 	t.Parallel()
-	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGHUP} {
-		t.Run(signal.String(), func(t *testing.T) {
-			t.Parallel()
-			b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
-			d := b.project("shop", slowReplicas)
-			d.write(".env", "VERSION=1\n")
-			d.compose("up", "-d")
-			d.write(".env", "VERSION=2\n")
-			cmd := d.composeCommand("up", "-d")
-			output, err := cmd.StderrPipe()
-			if err := errors.Join(err, cmd.Start()); err != nil {
-				t.Fatal(err)
-			}
-			isStopping := false
-			for lines := bufio.NewScanner(output); !isStopping && lines.Scan(); {
-				isStopping = strings.Contains(lines.Text(), "Stopping container")
-			}
-			if err := errors.Join(cmd.Process.Signal(signal), output.Close()); err != nil || !isStopping {
-				t.Fatalf("up has ended before it stopped a container: %v", err)
-			}
-			_ = cmd.Wait() // The update may complete or fail.
-			b.wantPolicyAlways()
-		})
+	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	d := b.project("shop", slowReplicas)
+	d.write(".env", "VERSION=1\n")
+	d.compose("up", "-d")
+
+	d.write(".env", "VERSION=2\n")
+	_ = d.signalWhileStopping(syscall.SIGINT, "up", "-d") // The update may complete or fail.
+	b.wantPolicyAlways()
+
+	d.write(".env", "VERSION=3\n")
+	d.compose("up", "-d")
+	d.write(".env", "VERSION=4\n")
+	if err := d.signalWhileStopping(syscall.SIGKILL, "up", "-d"); err == nil {
+		t.Fatal("up has completed before it was killed")
 	}
+	d.compose("up", "-d", "--force-recreate")
+	b.wantPolicyAlways()
+}
+
+// TestComposeSurvivesHangup: `up -d` and `down` complete although the SSH connection drops while they stop a container.
+func TestComposeSurvivesHangup(t *testing.T) {
+	t.Parallel()
+	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	d := b.project("shop", slowReplicas)
+	d.write(".env", "VERSION=1\n")
+	d.compose("up", "-d")
+	former := strings.Fields(b.nerd("ps", "-q"))
+
+	d.write(".env", "VERSION=2\n")
+	if err := d.signalWhileStopping(syscall.SIGHUP, "up", "-d"); err != nil {
+		t.Fatalf("up fails after a hangup: %v", err)
+	}
+	running := strings.Fields(b.nerd("ps", "-q"))
+	if len(running) != 2 || slices.Contains(former, running[0]) || slices.Contains(former, running[1]) {
+		t.Fatalf("after the update, the containers %v run, want two that replace %v", running, former)
+	}
+	b.wantPolicyAlways()
+
+	if err := d.signalWhileStopping(syscall.SIGHUP, "down", "--timeout", "10"); err != nil {
+		t.Fatalf("down fails after a hangup: %v", err)
+	}
+	if left := b.nerd("ps", "-aq"); left != "" {
+		t.Fatalf("down has left these containers: %s", left)
+	}
+}
+
+// signalWhileStopping runs `stellar compose` until it reports that it stops a container. It then signals the whole process
+// group, as a terminal does, and closes the command's output. It returns the command's result.
+func (d *composeDir) signalWhileStopping(signal syscall.Signal, args ...string) error {
+	d.t.Helper()
+	cmd := d.composeCommand(args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	output, err := cmd.StderrPipe()
+	if err := errors.Join(err, cmd.Start()); err != nil {
+		d.t.Fatal(err)
+	}
+	isStopping := false
+	for lines := bufio.NewScanner(output); !isStopping && lines.Scan(); {
+		isStopping = strings.Contains(lines.Text(), "Stopping container")
+	}
+	if !isStopping {
+		d.t.Fatalf("%v has ended before it stopped a container: %v", args, cmd.Wait())
+	}
+	if err := errors.Join(syscall.Kill(-cmd.Process.Pid, signal), output.Close()); err != nil {
+		d.t.Fatal(err)
+	}
+	return cmd.Wait()
 }
 
 // wantPolicyAlways checks that the node has containers, and that each has the restart policy "always".

@@ -153,6 +153,12 @@ func (l *Line) Creates() bool {
 	return slices.Contains([]string{"up", "create", "run", "scale", "watch"}, l.Verb)
 }
 
+// Detaches reports whether the command is an `up` that exits once the containers run.
+func (l *Line) Detaches() bool {
+	hasDetachFlag := l.Switch("detach") || l.Switch("wait")
+	return l.Verb == "up" && hasDetachFlag
+}
+
 // Services returns the service names given on the command line.
 func (l *Line) Services() (names []string) {
 	switch l.Verb {

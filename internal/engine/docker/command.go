@@ -52,12 +52,6 @@ func parseCommand(args []string) (*command, error) {
 	return c, nil
 }
 
-// detaches reports whether the command is an `up` that exits once the containers run.
-func (c *command) detaches() bool {
-	hasDetachFlag := c.Switch("detach") || c.Switch("wait")
-	return c.Verb == "up" && hasDetachFlag
-}
-
 // Argv returns Docker's arguments.
 func (c *command) Argv() []string {
 	if c.Verb == "" {

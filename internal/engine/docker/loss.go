@@ -143,7 +143,7 @@ func attachedDirectory(argv []string) string {
 		args = args[1:]
 	}
 	line, err := parseCommand(args)
-	if err != nil || line.Verb != "up" || line.detaches() {
+	if err != nil || line.Verb != "up" || line.Detaches() {
 		return ""
 	}
 	dir := "."

@@ -23,7 +23,7 @@ const attachTimeout = 3 * time.Second
 // up runs the compose verbs that create containers. If the agent is unavailable, the project starts without a
 // connection to other machines.
 func (c *Compose) up(ctx context.Context) error {
-	detached := c.line.detaches()
+	detached := c.line.Detaches()
 	if detached {
 		// Compose stops the containers that it recreates, and a dropped SSH connection must not leave them stopped.
 		c.env.SurviveHangup()

@@ -88,8 +88,7 @@ func (c *Compose) run(ctx context.Context) error {
 	if err := c.load(ctx); err != nil {
 		return err
 	}
-	isDetachedUp := verb == "up" && (c.line.Switch("detach") || c.line.Switch("wait"))
-	if isDetachedUp || verb == "down" {
+	if c.line.Detaches() || verb == "down" {
 		// A dropped SSH connection must not leave containers stopped, or without their restart policy.
 		c.env.SurviveHangup()
 		c.log.To = c.env.Stderr
