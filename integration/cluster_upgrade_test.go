@@ -67,7 +67,7 @@ var (
 	level5Release = release{"d321ce5a", 5}
 	releases      = []release{
 		{"2b33d33", 1}, level2Release, {"87043007", 3}, level3Release, {"690196b6", 4}, level5Release, {"2efd1585", 5},
-		{"a5a7b7d8", 6}, {"02bc79ec", 7},
+		{"a5a7b7d8", 6}, {"02bc79ec", 7}, {"28fd888c", 8},
 	}
 )
 

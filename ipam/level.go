@@ -15,7 +15,7 @@ import (
 // cluster to it (Cluster.Level), for good: it is in every member's log.
 
 // Level is what this program can read and write. Level 1 is that of the first programs.
-const Level = 8
+const Level = 9
 
 // since has the level of each field, command and enum value of ipam.proto that is not of
 // level 1, by its full name: a command is a field of message Command. A test fails as

@@ -304,6 +304,10 @@ func TestReleasedJournal(t *testing.T) {
 		{"02bc79ec/b", journal.Header{Node: "a3dd3a5900e417747c427ffeb459c61f", Cluster: "55fac1c4189bfdb5fe20814ab1c6ccc7"}, map[string]string{
 			"172.16.4.2": "blue-site", "172.16.4.3": "green-site", "172.16.4.4": "storage-files", "172.16.4.5": "archive-files", "172.16.4.7": "new-wiki",
 		}},
+		{"28fd888c/b", journal.Header{Node: "5b5f52be32bd54ac6a6238086f8c2832", Cluster: "e68186c32582f4fa125630f58d819130"}, map[string]string{
+			"172.16.4.2": "blue-site", "172.16.4.3": "green-site", "172.16.4.4": "storage-files", "172.16.4.5": "archive-files", "172.16.4.6": "old-wiki",
+			"172.16.4.8": "report", "172.16.4.9": "api-1", "172.16.4.10": "nas",
+		}},
 	} {
 		path := filepath.Join(t.TempDir(), "journal")
 		if err := os.WriteFile(path, readReleased(t, tc.version, "journal"), 0o600); err != nil {
@@ -338,6 +342,7 @@ func TestReleasedBackup(t *testing.T) {
 		{"6624efa2", "a013324c519fa60a0567d80ca1d748f9", 21}, {"690196b6", "1d2d92b40088470b0b366d740a25e98a", 24},
 		{"d321ce5a", "cb6ba321c0bbccf411b465d313189d46", 19}, {"2efd1585", "ce291fde84ce2f12e52a74adcc3c1710", 22},
 		{"a5a7b7d8", "c4868093fa73749368616c589b6bfb2d", 32}, {"02bc79ec", "55fac1c4189bfdb5fe20814ab1c6ccc7", 20},
+		{"28fd888c", "e68186c32582f4fa125630f58d819130", 64},
 	} {
 		data := readReleased(t, tc.version, fmt.Sprintf("raft/backups/before-restore-%020d.snapshot", tc.index))
 		info, err := SnapshotInspect(bytes.NewReader(data))
