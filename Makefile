@@ -247,7 +247,7 @@ lint-deps:
 	@trap '$(GIVE_CACHE)' EXIT; ./packaging/lint.sh tools
 
 .PHONY: lint
-lint: lint-deps ## Formatting, linters, go.mod, API compatibility; known vulnerabilities if their database can be reached
+lint: lint-deps ## Formatting, linters, go.mod; known vulnerabilities if their database can be reached
 	@trap '$(GIVE_CACHE)' EXIT; ./packaging/lint.sh
 	@if curl -sfo /dev/null -m 10 $(VULNDB)/index/db.json; then $(MAKE) --no-print-directory govulncheck; \
 	else echo "lint: $(VULNDB) cannot be reached, known vulnerabilities are not looked for"; fi

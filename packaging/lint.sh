@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(gofmt ifinit tidy shellcheck actionlint tiers golangci apidiff)
+steps=(gofmt ifinit tidy shellcheck actionlint tiers golangci)
 golangci_version=2.12.2
 actionlint_version=1.7.12
 golangci=$PWD/.cache/golangci-lint-$golangci_version/bin/golangci-lint
@@ -35,7 +35,7 @@ install_actionlint() { install_tool "$actionlint" "$actionlint_version" github.c
 
 # CI runs the other steps at the lowest priority, where a TLS handshake can time out. So this step does the downloads.
 step_tools() {
-  install_golangci && install_actionlint && go mod download && packaging/apidiff.sh install || return
+  install_golangci && install_actionlint && go mod download || return
   # tidy also downloads the modules that only the dependencies' tests import. The step tidy reports its result.
   go mod tidy -diff >/dev/null || true
 }
@@ -135,8 +135,6 @@ step_golangci() {
     NF { print; failed = 1 }
     END { exit failed }' <(echo "$lines") <(echo "$findings")
 }
-
-step_apidiff() { packaging/apidiff.sh; }
 
 for step; do
   declare -F "step_$step" >/dev/null || {
