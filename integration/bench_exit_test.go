@@ -14,7 +14,7 @@ func benchExit(b *testing.B, t *table) {
 	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
 	recipient := in.newVisitor(77)
 	server.startAgent()
-	server.cli("cluster", "init")
+	server.cli("cluster", "init", "--yes")
 	home.startAgent()
 	home.joinAt(server, exitAddress)
 	server.cli("network", "create", "mail", "--exit", server.name)

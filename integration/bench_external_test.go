@@ -15,7 +15,7 @@ func benchExternal(b *testing.B, t *table) {
 	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(site, 12)
 	device := site.newDevice(50)
 	server.startAgent()
-	server.cli("cluster", "init")
+	server.cli("cluster", "init", "--yes")
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
 	server.start("proxy")

@@ -38,7 +38,7 @@ func benchForward(b *testing.B, t *table) {
 	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
 	client := in.newVisitor(77)
 	server.startAgent()
-	server.cli("cluster", "init")
+	server.cli("cluster", "init", "--yes")
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
 	target, pid := home.start("git").Address, home.pidOf("git")

@@ -60,7 +60,7 @@ func benchVisitor(b *testing.B, t *table) {
 func publishByStellar(b *testing.B, site *lanSite) (address string) {
 	server, home := site.internet.newMachine(nodeOptions{}).atPublic(1), site.internet.newMachine(nodeOptions{}).atSite(site, 12)
 	server.startAgent()
-	server.cli("cluster", "init")
+	server.cli("cluster", "init", "--yes")
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
 	home.start("site")

@@ -144,7 +144,7 @@ func newSingleBed(t *testing.T, more int) *brokenBed {
 	if more > 0 {
 		n.cli("cluster", "init", "--network", "192.168.0.0/24", "--subnet-prefix", "28")
 	} else {
-		n.cli("cluster", "init")
+		n.cli("cluster", "init", "--yes")
 	}
 	n.awaitReady()
 	for i := range 2 + more {

@@ -86,7 +86,7 @@ func (b *brokenBed) sh(on, script string) error {
 	switch {
 	case b.docker != nil && on != "switch":
 		m := b.docker[on]
-		if r := m.output(m.command(b.workDirs[on], "sh", "-ec", script)); r.code != 0 {
+		if r := m.outputAgreeing(m.command(b.workDirs[on], "sh", "-ec", script)); r.code != 0 {
 			return fmt.Errorf("on %s: %v", on, r)
 		}
 		return nil

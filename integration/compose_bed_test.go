@@ -152,8 +152,9 @@ func (d *composeDir) write(name, text string) {
 	}
 }
 
+// composeCommand prepares `stellar compose --yes`, as a script runs it.
 func (d *composeDir) composeCommand(args ...string) *exec.Cmd {
-	return d.command(d.path, binary, append([]string{"compose"}, args...)...)
+	return d.command(d.path, binary, append([]string{"compose", "--yes"}, args...)...)
 }
 
 // try runs `stellar compose` in the directory.

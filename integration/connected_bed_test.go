@@ -43,7 +43,7 @@ func withEachDockerPair(t *testing.T, images []testx.Image, test func(*plainDock
 // stellarDocker runs `stellar docker` on a machine. The command must succeed.
 func (p *plainDockerPair) stellarDocker(m *dockerBed, args ...string) {
 	p.t.Helper()
-	r := m.output(m.command("/", binary, append([]string{"docker"}, args...)...))
+	r := m.outputAgreeing(m.command("/", binary, append([]string{"docker"}, args...)...))
 	p.t.Logf("%s: stellar docker %v: %v", m.name, args, r)
 	if r.code != 0 {
 		p.t.Fatal(m.tail())

@@ -59,7 +59,7 @@ const (
 // says runs a shell script in a directory. It checks the exit code, and that the output has all the texts.
 func (b *composeBed) says(dir, script string, code int, texts ...string) (output string) {
 	b.t.Helper()
-	r := b.output(b.command(dir, "sh", "-c", "PATH="+filepath.Dir(binary)+":$PATH; "+script))
+	r := b.outputAgreeing(b.command(dir, "sh", "-c", "PATH="+filepath.Dir(binary)+":$PATH; "+script))
 	output = r.stdout + r.stderr
 	b.t.Logf("%s\n%s", script, output)
 	if r.code != code {

@@ -61,7 +61,7 @@ func wantOutput(t testing.TB, r composeResult, code int, texts ...string) {
 func (d *composeDir) with(env []string, program string, args ...string) composeResult {
 	cmd := d.command(d.path, program, args...)
 	cmd.Env = append(cmd.Env, env...)
-	return d.output(cmd)
+	return d.outputAgreeing(cmd)
 }
 
 func (b *adoptionBed) downKeepsExternalNetwork() {

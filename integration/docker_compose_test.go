@@ -39,7 +39,7 @@ func TestDockerCommands(t *testing.T) {
 	b := in.newDockerBed(nodeOptions{version: testx.V2}, func(m *machine) *machine { return m.atPublic(1) })
 	officeResolver(t, in.lan.Outside, "192.0.2.254:53", []byte{192, 0, 2, 254})
 	b.startAgent()
-	r := b.output(b.command("/", binary, "cluster", "init"))
+	r := b.outputAgreeing(b.command("/", binary, "cluster", "init"))
 	if r.code != 0 || !strings.Contains(r.stderr, "--network auto") {
 		t.Fatalf("init beside Docker: %v", r)
 	}

@@ -135,7 +135,7 @@ func (h *dockerHosts) checkFindsContainerFilters() {
 
 func (b *dockerBed) stellarDocker(args ...string) {
 	b.t.Helper()
-	if r := b.output(b.command("/", binary, append([]string{"docker"}, args...)...)); r.code != 0 {
+	if r := b.outputAgreeing(b.command("/", binary, append([]string{"docker"}, args...)...)); r.code != 0 {
 		b.t.Fatalf("stellar docker %v: %v", args, r)
 	}
 }

@@ -55,11 +55,11 @@ func newTerminal(m *dockerBed, home, path string) *terminal {
 	return &terminal{dockerBed: m, firewalls: f, home: home, dir: checkout, path: own + ":" + path}
 }
 
-// try types a step, and returns how it has ended.
+// try types a step, answers yes to its questions, and returns how it has ended.
 func (u *terminal) try(step tutorialStep) composeResult {
 	cmd := u.command(u.dir, "bash", "-e", "-o", "pipefail", "-c", step.script+"pwd >~/.dir")
 	cmd.Env = append(cmd.Env, "HOME="+u.home, "PATH="+u.path, "SUDO_UID=") // the tests may run under sudo
-	return u.output(cmd)
+	return u.outputAgreeing(cmd)
 }
 
 func (u *terminal) enter(step tutorialStep) {

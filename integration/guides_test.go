@@ -91,7 +91,7 @@ func TestProxyGuideWithCaddy(t *testing.T) {
 	h.lanGets("photos", "photos")
 
 	h.joinMachines()
-	h.home.cli("docker", "connect", "sites_default")
+	h.home.cli("docker", "connect", "sites_default", "--yes")
 	forward := readSection(t, proxyGuide, "Forward the ports")
 	h.follow(tutorialStep{where: forward[0].where, script: strings.ReplaceAll(forward[0].script, "traefik", "sites-app-1")})
 	h.visit(forward[1], "notes", "Forbidden")

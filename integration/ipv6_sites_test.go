@@ -102,7 +102,7 @@ func TestIPv6WithoutPath(t *testing.T) {
 	}
 	narrow(0)
 	a.startAgent()
-	if out := a.cli("cluster", "init", "--ipv6", "--ipv6-prefix", clusterPrefix.String()); !strings.Contains(out, clusterPrefix.String()) {
+	if out := a.cli("cluster", "init", "--yes", "--ipv6", "--ipv6-prefix", clusterPrefix.String()); !strings.Contains(out, clusterPrefix.String()) {
 		t.Errorf("init:\n%s", out)
 	}
 	a.awaitReady()

@@ -60,7 +60,7 @@ func (j *journey) add(site *lanSite) *machine {
 func (j *journey) cluster(sites ...*lanSite) []*machine {
 	j.t.Helper()
 	j.server = j.add(nil)
-	j.server.cli("cluster", "init")
+	j.server.cli("cluster", "init", "--yes")
 	all := []*machine{j.server}
 	for _, site := range sites {
 		m := j.add(site)

@@ -152,7 +152,7 @@ func (j *journey) emptyDataDir() {
 	a := j.cluster()[0]
 	for _, containers := range []bool{false, true} {
 		m := j.add(nil)
-		m.cli("cluster", "init")
+		m.cli("cluster", "init", "--yes")
 		if containers {
 			m.start("early")
 		}

@@ -26,7 +26,7 @@ func TestExitCommands(t *testing.T) {
 	for _, m := range []*machine{server, home, spare} {
 		m.startAgent()
 	}
-	server.cli("cluster", "init")
+	server.cli("cluster", "init", "--yes")
 	home.joinAt(server, "192.0.2.1")
 	spare.cli("cluster", "join", "192.0.2.1", "--token-file", writeConfig(t, server.token("--role", "node")))
 	spare.awaitReady()

@@ -57,7 +57,7 @@ func TestPortIsMovedOnlyByPin(t *testing.T) {
 	server, spare := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
 	home := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
 	server.startAgent()
-	server.cli("cluster", "init")
+	server.cli("cluster", "init", "--yes")
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
 	lab := pinLab{server, home, in.newVisitor(77)}

@@ -101,7 +101,7 @@ func (b publicBed) startHomeTraefik() {
 	// Traefik is not the container's first process, and ignores its flags because it has a file.
 	b.home.docker(append(args, testx.BusyboxName, "sh", "-c", traefikEntryPoint+" --providers.docker.exposedbydefault=false; sleep 1")...)
 	b.home.project("apps", homeApps).plain("up", "-d")
-	b.home.cli("docker", "connect", "proxy")
+	b.home.cli("docker", "connect", "proxy", "--yes")
 }
 
 // awaitTraefikBehind waits until the server knows a port's target, and the target's entry point has executed Traefik.
@@ -127,7 +127,8 @@ func (b publicBed) asksBeforeForwarding() {
 	for _, script := range []string{strings.Replace(declined(add), "echo n", "echo y", 1), declined(add + " --yes"), add} {
 		b.server.says("/", script+" && stellar port rm 8080", 0, notice...)
 	}
-	b.server.cli("port", "add", "8080", "edge:80")
+	b.server.cli("port", "add", "8080", "edge:80", "--yes")
+	b.server.cli("port", "add", "8080", "edge:80") // A repetition changes nothing, and needs no confirmation.
 	b.lists("8080/tcp forwarded edge:80 on b nas-apps.example.com[] photos.example.com[lan-only]")
 	for host, want := range map[string]string{"nas-apps": "nas", "photos": "403 Forbidden", "printer": noRoute, "hidden-apps": noRoute} {
 		b.serves("http://"+host+".example.com:8080/", want)
@@ -144,8 +145,8 @@ func (b publicBed) followsExternalServices() {
 		args = append(args, "-e", variable)
 	}
 	b.home.docker(append(args, testx.BusyboxName, traefikEntryPoint, traefiktest.DefaultCommand)...)
-	b.home.cli("service", "add", "hostproxy", "host", "--network", "proxy", "--port", "8123")
-	b.home.cli("service", "add", "disk", "192.168.1.50", "--network", "proxy", "--port", "5001")
+	b.home.cli("service", "add", "hostproxy", "host", "--network", "proxy", "--port", "8123", "--yes")
+	b.home.cli("service", "add", "disk", "192.168.1.50", "--network", "proxy", "--port", "5001", "--yes")
 	b.awaitTraefikBehind("8123", "hostproxy")
 	b.server.awaitOutput("5001", "port", "add", "5001", "disk", "--dry-run")
 	b.server.says("/", "stellar port add 8123 hostproxy", 0, "Traefik in hostproxy on b", "printer.example.com")

@@ -70,7 +70,7 @@ func connectedRoundTrip(t *testing.T, seed uint64, packages string) {
 // mustStellarDocker runs a subcommand of `stellar docker`, which must succeed.
 func (b *dockerBed) mustStellarDocker(subcommand string, args ...string) composeResult {
 	b.t.Helper()
-	r := b.output(b.command("/", binary, append([]string{"docker", subcommand}, args...)...))
+	r := b.outputAgreeing(b.command("/", binary, append([]string{"docker", subcommand}, args...)...))
 	if r.code != 0 {
 		b.t.Fatalf("stellar docker %s %s: %v\n%s", subcommand, strings.Join(args, " "), r, b.tail())
 	}

@@ -102,7 +102,7 @@ func killAtEachStep(t *testing.T, l *homelab) {
 	kills := 0
 	for step, killed := 0, true; killed; step++ {
 		for _, into := range []bool{true, false} {
-			cmd := b.command("/", binary, "docker", "revert")
+			cmd := b.command("/", binary, "docker", "revert", "--yes")
 			if into {
 				cmd = project.composeCommand("up", "-d")
 			}

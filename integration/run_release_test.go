@@ -16,8 +16,6 @@ import (
 	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -39,17 +37,10 @@ func (b runBed) onTerminal(args ...string) *runTerminal {
 			b.t.Fatal(err)
 		}
 	}
-	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
-	check(err)
-	check(unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
-	check(unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 80}))
-	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
-	check(err)
-	slave, err := os.OpenFile("/dev/pts/"+strconv.Itoa(number), os.O_RDWR|unix.O_NOCTTY, 0)
-	check(err)
+	master, slave := openTerminal(b.t)
 	// Each program of this line becomes the next, so the process is stellar's.
 	enter := []string{"--target", strconv.Itoa(b.containerd.PID()), "--mount", "--net", "--root", "--wd", "--", "sh", "-c", inOwnFolders, "sh"}
-	term := &runTerminal{b: b, cmd: exec.Command("nsenter", append(enter, b.line(args...)...)...), master: os.NewFile(uintptr(fd), "terminal")}
+	term := &runTerminal{b: b, cmd: exec.Command("nsenter", append(enter, b.line(args...)...)...), master: master}
 	term.cmd.Stdin, term.cmd.Stdout, term.cmd.Stderr = slave, slave, slave
 	term.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	check(term.cmd.Start())

@@ -163,7 +163,7 @@ func (c *scenarioCluster) form() {
 		}
 		return []string{"--allow-from", n.AllowFrom}
 	}
-	first.cli(append([]string{"cluster", "init"}, allowFrom(w.Networks[0])...)...)
+	first.cli(append([]string{"cluster", "init", "--yes"}, allowFrom(w.Networks[0])...)...)
 	first.awaitReady()
 	early := w.Backup != nil && !w.Backup.Equal(w.Settings)
 	if early {

@@ -47,7 +47,7 @@ func (b *upBed) project(name, file string) (server, home *composeDir) {
 
 // typed runs a shell command line in the project's directory, with stellar in the PATH.
 func (d *composeDir) typed(line string) composeResult {
-	return d.output(d.command(d.path, "sh", "-ec", `PATH=$0:$PATH; `+line, filepath.Dir(binary)))
+	return d.outputAgreeing(d.command(d.path, "sh", "-ec", `PATH=$0:$PATH; `+line, filepath.Dir(binary)))
 }
 
 // declines runs `stellar compose` on a terminal, and answers "n" to its confirmation prompt.
@@ -194,7 +194,7 @@ func (b *upBed) failedMigration() {
 	upWhileMigrating := func(exitCode string) composeResult {
 		home.write("exit/code", "")
 		home.compose("up", "-d", "--no-deps", "migrate")
-		return server.typed(`: >log; stellar compose up -d --join app db 2>log &
+		return server.typed(`: >log; stellar compose --yes up -d --join app db 2>log &
 until grep -q 'has not completed yet' log || ! kill -0 $!; do sleep 0.1; done
 echo ` + exitCode + " >" + home.path + "/exit/code; trap 'cat log' EXIT; wait $!")
 	}

@@ -123,7 +123,7 @@ func TestRestartIsNoStop(t *testing.T) {
 	}
 	m.startAgent()
 	expect("READY=1", "at the start")
-	m.cli("cluster", "init")
+	m.cli("cluster", "init", "--yes")
 	m.cli("agent", "reset", "--yes")
 	expect("READY=1", "after a reset")
 	m.systemctl("stop")

@@ -8,19 +8,17 @@ import (
 	"log/slog"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/progress"
+	"stellar.io/stellar/internal/engine/compose"
 )
 
 // Timeouts of commands unless --timeout is given.
@@ -48,6 +46,8 @@ type app struct {
 
 	args    []string // as typed
 	started bool     // a command's runFunc was reached: what fails now is no wrong usage
+
+	composeLine *compose.Line // nil unless the command is `stellar compose`
 
 	replicaUse replicaUse                       // of the running command
 	replica    atomic.Pointer[api.ReplicaState] // see app.replicaState
@@ -121,7 +121,7 @@ func (a *app) root() *cobra.Command {
 	f.StringVarP(&a.address, "address", "a", "", "address of the agent (default unix:///run/stellar/stellar.sock, env STELLAR_ADDRESS)")
 	f.StringVarP(&a.output, "output", "o", formatTable, "output format: table, wide, json or name")
 	f.DurationVar(&a.timeout, "timeout", 0, "time limit for the command (default 10s; 60s for commands that wait)")
-	f.BoolVarP(&a.yes, "yes", "y", false, "skip confirmation prompts")
+	f.BoolVarP(&a.yes, "yes", "y", false, "answer yes to every question; without a terminal the answer is no")
 	f.BoolVar(&a.noHeaders, "no-headers", false, "omit table headers")
 	f.BoolVar(&a.debug, "debug", false, "print debug logs to stderr")
 	if len(a.args) >= 2 && a.args[0] == "dns" && a.args[1] == "serve" {
@@ -223,42 +223,4 @@ func (a *app) debugLog() *slog.Logger {
 // warn prints a warning, whose text may come from a file or another program.
 func (a *app) warn(format string, args ...any) {
 	a.progress().Println("warning: " + printableFix(a.renderHint(fmt.Sprintf(format, args...))))
-}
-
-// confirm asks before something is destroyed; action completes "Really …?". --yes
-// answers it; where nobody can be asked, it is wrong usage to leave --yes out.
-func (a *app) confirm(action string) error {
-	if a.yes {
-		return nil
-	}
-	if !a.canAsk() {
-		return api.Errorf(api.CodeInvalid, "cannot ask for confirmation without a terminal: pass --yes to %s", action)
-	}
-	defer a.progress().Set(a.progress().Text())
-	a.progress().Clear()
-	fmt.Fprintf(a.releaseStderr(), "Really %s? [y/N] ", action)
-	// An empty line and the end of input are both a no.
-	answer, err := input.Line(a.stdin)
-	if err != nil {
-		fmt.Fprintln(a.stderr)
-		return err
-	}
-	if !slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer))) {
-		return api.Errorf(api.CodeInternal, "cancelled: nothing was changed")
-	}
-	return nil
-}
-
-// confirmOnTerminal is like confirm, but lets a script go on without asking.
-func (a *app) confirmOnTerminal(action string) error {
-	if !a.canAsk() || !isTerminal(a.stderr) {
-		return nil
-	}
-	return a.confirm(action)
-}
-
-// canAsk reports whether standard input is a terminal.
-func (a *app) canAsk() bool {
-	_, err := unix.IoctlGetTermios(int(a.stdin.Fd()), unix.TCGETS)
-	return err == nil
 }

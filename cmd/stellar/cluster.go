@@ -79,7 +79,7 @@ func (a *app) clusterInitCommand() *cobra.Command {
 	})
 }
 
-// confirmDefaultRange warns if the host shares the default range, and on a terminal asks whether to go on.
+// confirmDefaultRange warns if the host shares the default range, and asks whether to go on.
 func (a *app) confirmDefaultRange(ctx context.Context, cl *client.Client) error {
 	status, _ := cl.Status(ctx) // InitCluster reports an agent that does not answer
 	shared, ok := status.Check(api.CheckDefaultRange)
@@ -87,10 +87,7 @@ func (a *app) confirmDefaultRange(ctx context.Context, cl *client.Client) error 
 		return nil
 	}
 	a.warn("%s; `stellar cluster init --network auto` picks a free range", shared.Reason)
-	if a.canAsk() {
-		return a.confirm("use the default range, which cannot be changed later")
-	}
-	return nil
+	return a.confirm("use the default range, which cannot be changed later")
 }
 
 // parseIPv6Prefix reads the flag --ipv6-prefix.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -35,6 +36,7 @@ func (a *app) composeCommand() *cobra.Command {
 		Example: "  stellar compose up -d\n" +
 			"  stellar compose up -d db          # on one machine\n" +
 			"  stellar compose up -d --join web  # on another\n" +
+			"  stellar compose --yes up -d       # in a script\n" +
 			"  stellar compose down",
 		DisableFlagParsing: true,
 	}
@@ -53,6 +55,7 @@ func (a *app) composeCommand() *cobra.Command {
 		if line := choice.Line(); line.Verb == "" || line.Verb == compose.OverrideVerb && line.Switch("help") {
 			return cmd.Help()
 		}
+		a.yes, a.composeLine = choice.Line().Yes(), choice.Line()
 		name, err := choice.Choose(ctx)
 		if err != nil {
 			return err
@@ -61,13 +64,24 @@ func (a *app) composeCommand() *cobra.Command {
 	})
 }
 
+// composeArgsWithYes returns the command line of `stellar compose` with Stellar's --yes, which precedes the verb. It drops
+// a --yes after the verb. The user has probably meant Stellar's flag, and Docker's `up --yes` agrees to delete volumes.
+func composeArgsWithYes(args []string, line *compose.Line) []string {
+	end := len(args)
+	if line.Verb == "run" { // The service and the container's command stay as typed.
+		end -= len(line.Args)
+	}
+	flags := slices.DeleteFunc(slices.Clone(args[1:end]), func(arg string) bool { return arg == "--yes" || arg == "-y" })
+	return slices.Concat([]string{"compose", "--yes"}, flags, args[end:])
+}
+
 // engineEnv returns the streams and callbacks that the Docker and nerdctl packages need from the CLI.
 func (a *app) engineEnv() *engine.Env {
 	return &engine.Env{
 		Stdin: a.stdin, Stdout: a.stdout, Stderr: a.stderr, Terminal: isTerminal(a.stdin) && isTerminal(a.stdout), Getenv: a.getenv,
 		Say:  func(format string, args ...any) { a.progress().Println(printable(fmt.Sprintf(format, args...))) },
 		Warn: a.warn, Dial: a.dial, Connect: func(ctx context.Context) (*client.Client, error) { return a.connect(ctx, stageNode) },
-		Confirm: a.confirmOnTerminal,
+		Confirm: a.confirm,
 		DataDir: func() string {
 			cfg, _ := config.Load(config.Source{Getenv: a.getenv}) // If the file is invalid, the agent reports the error.
 			return cmp.Or(cfg.DataDir, config.DefaultConfig().DataDir)

@@ -34,7 +34,7 @@ func (a *app) endpointAttachCommand() *cobra.Command {
 		Long: "The container needs no label. Options that you omit come from its labels, or else from\n" +
 			"the node's defaults. With --network, the container keeps its other networks. The endpoint\n" +
 			"lasts until `stellar endpoint detach`, or until the container is deleted. If the network has\n" +
-			"discovery, the command says so first, and on a terminal it asks.\n\n" +
+			"discovery, the command says so and asks first.\n\n" +
 			"If you repeat the command with options, it changes those and keeps the others. If you repeat\n" +
 			"it without any option, it resets all of them. A new --ip, --mac, --ifname or --mtu applies when the container restarts.\n\n" + meaningOfContainer,
 		Example: "  stellar endpoint attach web\n" +
@@ -117,7 +117,7 @@ func (c *endpointAttach) warnOfDropped(container string, before, after api.Endpo
 	}
 }
 
-// approveExposure announces that discovery will show the container. On a terminal it asks, unless this is a dry run.
+// approveExposure announces that discovery will show the container. It asks, unless this is a dry run.
 // Without --network, the container's labels select the networks. Only the agent reads these labels, so every network
 // with discovery counts.
 func (c *endpointAttach) approveExposure(ctx context.Context, cl *client.Client, container string) error {
@@ -129,6 +129,7 @@ func (c *endpointAttach) approveExposure(ctx context.Context, cl *client.Client,
 	for _, n := range networks {
 		switch {
 		case !n.Discovery:
+		case !c.dryRun && c.isAttached(ctx, cl, container, n.Name): // Discovery already shows the container.
 		case c.network == n.Name:
 			exposure[n.Name] = []string{container}
 		case c.network == "" && n.Name == ipam.DefaultNetwork:
@@ -149,6 +150,14 @@ func (c *endpointAttach) approveExposure(ctx context.Context, cl *client.Client,
 }
 
 // request reads the flags; the agent judges what they ask for.
+// isAttached reports whether the container has a working endpoint in the network.
+func (c *endpointAttach) isAttached(ctx context.Context, cl *client.Client, container, network string) bool {
+	ref := c.ref(container)
+	ref.Network = network
+	e, err := cl.Endpoint(ctx, ref)
+	return err == nil && e.Up()
+}
+
 func (c *endpointAttach) request(container string) (r api.AttachRequest, err error) {
 	r = api.AttachRequest{Ref: c.ref(container), MAC: c.mac, Hostname: c.hostname, MTU: c.mtu, Publish: strings.Join(c.publish, ",")}
 	r.Ref.Ifname, r.Ref.Network = c.ifname, c.network

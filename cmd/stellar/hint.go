@@ -29,6 +29,9 @@ func (a *app) renderHint(text string) string {
 		flags := slices.DeleteFunc(strings.Fields(repeatHint.FindStringSubmatch(match)[1]), func(word string) bool {
 			return word == "--force" && slices.Contains(a.args, word)
 		})
+		if a.composeLine != nil && slices.Equal(flags, []string{"--yes"}) {
+			return "`" + commandLine(composeArgsWithYes(a.args, a.composeLine)) + "`"
+		}
 		end := slices.Index(slices.Concat(a.args, []string{"--"}), "--")
 		return "`" + commandLine(slices.Concat(a.args[:end], flags, a.args[end:])) + "`"
 	})

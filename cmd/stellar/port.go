@@ -33,7 +33,7 @@ func (a *app) portAddCommand() *cobra.Command {
 			"It serves IPv4 clients only. Like a published port it is open in spite of ufw, but a\n" +
 			"provider's firewall must let it through.\n\n" +
 			"It first says what becomes public. If TARGET is a proxy that routes by labels, it lists the\n" +
-			"proxy's host names with their middlewares, and asks on a terminal; --yes skips the question.\n\n" +
+			"proxy's host names with their middlewares, and asks before it opens the port.\n\n" +
 			"With --allow-from, the port admits only those clients from outside the cluster. Repeat the\n" +
 			"command to replace the list, which cuts the connections of removed clients. Without the flag\n" +
 			"the list stays, and --allow-from any removes it.\n\n" +

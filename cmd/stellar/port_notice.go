@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -13,8 +14,8 @@ import (
 	"stellar.io/stellar/internal/service/publicports"
 )
 
-// announcePort says what a forwarded port will make public, before the port is added. On a terminal, it then asks for
-// consent if the port leads to a proxy, or if that is unknown. An error means that the port must not be added.
+// announcePort says what a forwarded port will make public, before the port is added. It then asks for consent if a new
+// or changed port leads to a proxy, or if that is unknown. An error means that the port must not be added.
 func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.PortForwardSpec, stderr io.Writer) error {
 	isDryRun := spec.DryRun
 	spec.DryRun = true
@@ -32,14 +33,25 @@ func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.Port
 		needsConsent = needsConsent || port.Proxy != nil
 	}
 	a.printProblems(stderr, view.Gaps)
-	if isDryRun || !needsConsent {
+	if isDryRun || !needsConsent || isForwarded(ctx, cl, planned) {
 		return nil
 	}
 	target := planned.Target
 	if spec.Pin != "" {
 		target = planned.PinnedTo
 	}
-	return a.confirmOnTerminal(printable("forward port " + planned.Listen() + " to " + target))
+	return a.confirm(printable("forward port " + planned.Listen() + " to " + target))
+}
+
+// isForwarded reports whether the planned port already exists with the same settings. After an error it returns false,
+// so that the user is asked.
+func isForwarded(ctx context.Context, cl *client.Client, planned api.PortForward) bool {
+	existing, err := cl.PortForwards(ctx, api.PortForwardQuery{})
+	return err == nil && slices.ContainsFunc(existing, func(f api.PortForward) bool {
+		samePort := f.Node == planned.Node && f.Listen() == planned.Listen()
+		sameTarget := f.Network == planned.Network && f.Destination() == planned.Destination() && f.Pin == planned.Pin
+		return samePort && sameTarget && f.AllowFrom == planned.AllowFrom
+	})
 }
 
 func printPortNotice(w io.Writer, p api.PublicPort) {

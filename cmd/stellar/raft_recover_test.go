@@ -65,7 +65,7 @@ func TestRaftRecover(t *testing.T) {
 	}
 
 	code, _, stderr, calls = recoverApp(t, nil, "--data-dir", dir)
-	if code != exitUsage || len(calls) != 1 || !strings.Contains(stderr, "to make node alpha (term 3, index 120) the only voter of cluster c0ffee") {
+	if code != exitUsage || len(calls) != 1 || !strings.Contains(stderr, "Really make node alpha (term 3, index 120) the only voter of cluster c0ffee") {
 		t.Errorf("unasked: exit %d, %d calls, %s", code, len(calls), stderr)
 	}
 

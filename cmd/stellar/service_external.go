@@ -28,7 +28,7 @@ func (a *app) serviceAddCommand() *cobra.Command {
 			"service's address in the network. The program must listen at 0.0.0.0, and the host's firewall\n" +
 			"must admit connections from the service's address.\n\n" +
 			"Repeating the command replaces the settings, and cuts the connections that they no longer\n" +
-			"allow. On a terminal the command asks first.",
+			"allow. The command asks first, unless the settings stay the same.",
 		Example: "  stellar service add nas 192.168.1.50 --network proxy --port 5001\n" +
 			"  stellar service add assistant host --network proxy --port 8123,5683/udp",
 	}
@@ -47,7 +47,11 @@ func (a *app) serviceAddCommand() *cobra.Command {
 			fmt.Fprintf(stderr, "warning: %s\n", printable(warning))
 		}
 		env := a.engineEnv()
-		actions := append([]string{printable(additionQuestion(plan))}, engine.GainedPorts(plan.ForwardedPorts).Announce(env)...)
+		var actions []string
+		if plan.Replaced == nil || externalSettings(*plan.Replaced) != externalSettings(plan.ExternalService) {
+			actions = append(actions, printable(additionQuestion(plan)))
+		}
+		actions = append(actions, engine.GainedPorts(plan.ForwardedPorts).Announce(env)...)
 		if err := env.ConfirmAll(actions); err != nil {
 			return err
 		}

@@ -36,7 +36,7 @@ type Env struct {
 	Dial    func() (*client.Client, error)
 	Connect func(context.Context) (*client.Client, error)
 
-	// Confirm asks "Really ACTION?" on a terminal, and returns an error if the user declines. Without a terminal it returns nil.
+	// Confirm asks "Really ACTION?" and returns an error unless the answer is yes. Without a terminal, only --yes agrees.
 	Confirm func(action string) error
 	// DataDir returns the agent's data directory.
 	DataDir func() string

@@ -36,7 +36,7 @@ func (c *Cluster) announce(d decision, hazards, accepted []string) {
 	}
 }
 
-// Approve asks the user one question on a terminal, about the services that Select has chosen and about the caller's
+// Approve asks the user one question, about the services that Select has chosen and about the caller's
 // actions. A later call does not repeat the part about the services. A dry run asks nothing.
 //
 // A refusal must precede the question. So call Approve after all other checks, and pass the networks that Create will

@@ -14,7 +14,12 @@ const OverrideVerb = "override"
 
 // OwnFlagsHelp describes the flags that Stellar adds with both engines.
 const OwnFlagsHelp = "      --join      up, create, run: join a project of another machine; needed once\n" +
-	"      --engine    docker or nerdctl (default: $STELLAR_ENGINE, or the one that has the project)\n"
+	"      --engine    docker or nerdctl (default: $STELLAR_ENGINE, or the one that has the project)\n" +
+	"  -y, --yes       before COMMAND: answer yes to Stellar's questions, as a script must\n"
+
+// YesFlag is the FlagTable entry of Stellar's --yes. An engine lists it only among the flags before the verb, because
+// Docker's `up` has a --yes of its own, which agrees to delete volumes.
+const YesFlag = "yes/y"
 
 // Line holds the arguments of `stellar compose`, parsed with the flag table of one engine.
 type Line struct {
@@ -41,7 +46,10 @@ type Flag struct {
 }
 
 // Own reports whether Stellar handles the flag itself, instead of passing it to the engine.
-func (f Flag) Own() bool { return f.Name == "engine" || f.Name == "join" }
+func (f Flag) Own() bool { return f.Name == "engine" || f.Name == "join" || f.IsYes() }
+
+// IsYes reports whether the flag is Stellar's --yes. See YesFlag.
+func (f Flag) IsYes() bool { return f.Name == "yes" && !f.AfterVerb }
 
 // FlagTable returns the flags that an engine accepts after the given verb, or the global flags if the verb is "". The
 // parameter `long` is true if the flag being parsed begins with "--".
@@ -146,6 +154,16 @@ func (l *Line) Value(name string) string {
 func (l *Line) Switch(name string) bool {
 	on, _ := strconv.ParseBool(l.Value(name)) // An invalid value counts as false. Docker or nerdctl reports the error.
 	return on
+}
+
+// Yes reports whether the user has answered Stellar's questions in advance. Docker's --yes after the verb does not count.
+func (l *Line) Yes() (yes bool) {
+	for _, f := range l.Flags {
+		if f.IsYes() {
+			yes, _ = strconv.ParseBool(f.Value) // An invalid value counts as no.
+		}
+	}
+	return yes
 }
 
 // Creates reports whether the verb may create containers.

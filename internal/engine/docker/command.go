@@ -1,6 +1,10 @@
 package docker
 
-import "stellar.io/stellar/internal/engine/compose"
+import (
+	"strings"
+
+	"stellar.io/stellar/internal/engine/compose"
+)
 
 // projectFlags lists the global flags of `docker compose` that take a value, in the syntax of compose.FlagTable.
 const projectFlags = "file/f= project-name/p= profile= env-file= project-directory= workdir= ansi= progress= parallel="
@@ -30,7 +34,7 @@ type command struct {
 func parseCommand(args []string) (*command, error) {
 	line, err := compose.ParseLine(args, func(verb string, _ bool) string {
 		if verb == "" {
-			return "engine= help/h " + projectFlags
+			return "engine= help/h " + compose.YesFlag + " " + projectFlags
 		}
 		return "engine= help/h " + verbFlags[verb]
 	})
@@ -45,6 +49,8 @@ func parseCommand(args []string) (*command, error) {
 			c.Files = append(c.Files, f.Value)
 		case f.Name == "env-file":
 			c.EnvFiles = append(c.EnvFiles, f.Value)
+		case f.Name == "project-name" && strings.HasPrefix(f.Typed[0], "-y"): // In "-yp NAME", the y is Stellar's.
+			c.project = append(c.project, "--project-name", f.Value)
 		default:
 			c.project = append(c.project, f.Typed...)
 		}

@@ -49,7 +49,7 @@ func (c Connector) hostNetworkID(ctx context.Context) string {
 	return inDocker["host"].id
 }
 
-// Connect connects Docker networks. On a terminal, it asks for confirmation if the containers would become reachable from
+// Connect connects Docker networks. It asks for confirmation if the containers would become reachable from
 // other machines' containers, visible to proxies, or the target of a forwarded port.
 func (c Connector) Connect(ctx context.Context, names []string, join bool) (ConnectionReport, error) {
 	call := api.DockerConnection{Networks: namedSpecs(names), HostNetworkID: c.hostNetworkID(ctx), Join: join, DryRun: true}
@@ -77,7 +77,7 @@ func (c Connector) Connect(ctx context.Context, names []string, join bool) (Conn
 	return c.carryOut(plan, actions, func() (api.DockerConnectionResult, error) { return c.Client.ConnectDocker(ctx, call) })
 }
 
-// Disconnect disconnects Docker networks. On a terminal, it asks for confirmation first.
+// Disconnect disconnects Docker networks. It asks for confirmation first.
 func (c Connector) Disconnect(ctx context.Context, names []string) (ConnectionReport, error) {
 	call := api.DockerDisconnection{Networks: namedSpecs(names), HostNetworkID: c.hostNetworkID(ctx), DryRun: true}
 	plan, err := c.Client.DisconnectDocker(ctx, call)

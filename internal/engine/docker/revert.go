@@ -41,7 +41,7 @@ type RemoteServices struct {
 }
 
 // Revert asks the agent to restore the original settings of all managed Docker networks, and to disconnect all connected
-// networks. On a terminal, the user must first confirm the effects on running containers.
+// networks. The user must first confirm the effects on running containers.
 // Revert does not edit project files or run compose.
 //
 // The docker argument is the path of the Docker CLI.

@@ -60,6 +60,9 @@ func ParseCommand(args []string) (*Command, error) {
 		if verb == "" || long {
 			table += " file/f= " + globalFlags
 		}
+		if verb == "" {
+			table += " " + compose.YesFlag
+		}
 		return table
 	})
 	if err != nil {
@@ -93,7 +96,7 @@ func (c *Command) add(f compose.Flag) {
 	}
 	isProjectFlag := in(projectFlags) || !f.AfterVerb
 	switch {
-	case f.Name == "engine":
+	case f.Name == "engine" || f.IsYes():
 	case f.Name == "file":
 		c.Files = append(c.Files, f.Value)
 	case f.Name == "profile":
