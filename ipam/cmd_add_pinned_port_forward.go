@@ -10,11 +10,16 @@ import (
 // replaces its pin, and may also change its Network. It fails as AddPortForward does, and requires Level 8.
 type AddPinnedPortForward struct {
 	Add AddPortForward
-	Pin PortTarget
+	Pin PortTarget // Its Namespace requires Level 9.
+	// Masquerade replaces PortPin.Masquerade. It requires a Pin with a Namespace.
+	Masquerade bool
 }
 
 // validate returns an error that wraps ErrInvalid.
 func (c AddPinnedPortForward) validate() error {
+	if c.Masquerade && c.Pin.Namespace == "" {
+		return asInvalid(errors.New("a masqueraded port needs a pin with a namespace"))
+	}
 	return errors.Join(c.Add.validate(), asInvalid(c.Pin.validate()))
 }
 
@@ -32,8 +37,8 @@ func (c AddPinnedPortForward) apply(t *tx) Result {
 	if result := c.Add.apply(t); result.Err != nil {
 		return result
 	}
-	f.Pin, f.PinChosen = c.Pin, true
-	t.putSetting(f.pinKey(), f.pinValue())
+	f.PortPin = PortPin{Pin: c.Pin, PinChosen: true, Masquerade: c.Masquerade}
+	t.putPortPin(f)
 	return Result{}
 }
 
@@ -49,6 +54,7 @@ func (c AddPinnedPortForward) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_AddPinnedPortForward{AddPinnedPortForward: &ipampb.AddPinnedPortForward{
 		Add:        add.GetAddPortForward(),
 		TargetNode: t.Node, Project: t.Project, Service: t.Service, Name: t.Name, External: t.External, ByLabel: t.ByLabel, Connected: t.Connected,
+		Namespace: t.Namespace, Masquerade: c.Masquerade,
 	}}}, err
 }
 
@@ -57,7 +63,8 @@ func addPinnedPortForwardFromPB(m *ipampb.AddPinnedPortForward) Command {
 		Add: addPortForwardFromPB(m.GetAdd()),
 		Pin: PortTarget{
 			Node: m.GetTargetNode(), Project: m.GetProject(), Service: m.GetService(), Name: m.GetName(),
-			External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(),
+			External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(), Namespace: m.GetNamespace(),
 		},
+		Masquerade: m.GetMasquerade(),
 	}
 }

@@ -2,14 +2,13 @@ package ipam
 
 import (
 	"errors"
-	"fmt"
 
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// PinPortForward sets the Pin of a forwarded port. Only the listening node may send it; the command of another node is
-// refused with ErrInvalid. It changes nothing if the forward has been removed or added again, or if an operator has
-// chosen another target. It requires Level 7.
+// PinPortForward sets the Pin of a forwarded port. Only agents of levels 7 and 8 send it, and it stays for their logs.
+// The command of another node than the listener is refused with ErrInvalid. It changes nothing if the forward has been
+// removed or added again, if an operator has chosen another target, or if the port has a pin of level 9.
 type PinPortForward struct {
 	Node   NodeID
 	Port   ListenPort
@@ -26,17 +25,12 @@ func (c PinPortForward) apply(t *tx) Result {
 	if err := c.validate(); err != nil {
 		return Result{Err: err}
 	}
-	sender, err := t.member(c.Node)
+	f, forwarded, err := t.listenersPort(c.Node, c.Port, c.Added)
 	if err != nil {
 		return Result{Err: err}
 	}
-	if sender.Name != c.Port.Node {
-		return Result{Err: fmt.Errorf("%w: node %s may not pin a port of node %s", ErrInvalid, sender.Name, c.Port.Node)}
-	}
-	f, forwarded := parsePortForward(c.Port.key(), t.Setting(c.Port.key()))
-	f.Pin, f.PinChosen = t.portPin(c.Port)
 	overridesOperator := f.PinChosen && !f.Pin.IsSame(c.Target)
-	if forwarded && t.PortRevision(c.Port) == c.Added && !overridesOperator {
+	if forwarded && f.IsLegacy() && !overridesOperator {
 		f.Pin = c.Target
 		t.putSetting(f.pinKey(), f.pinValue())
 	}

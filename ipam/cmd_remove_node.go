@@ -47,6 +47,7 @@ func (c RemoveNode) apply(t *tx) Result {
 	if !n.Removed {
 		t.bury(n)
 		t.removePortForwards(n.Name)
+		t.passPortPins(n.Name, n.Name)
 	}
 	t.removeAbandoned()
 	return Result{}

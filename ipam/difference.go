@@ -97,7 +97,7 @@ func (s *State) describe() map[label]string {
 		} else if network, ok := strings.CutPrefix(key, settingExit); ok {
 			out[label{"setting", "exit of network " + network}] = value
 		} else if f, ok := parsePortForward(key, value); ok {
-			pin, _ := s.portPin(f.ListenPort)
+			pin := s.portPin(f.ListenPort)
 			out[label{"port", f.ListenPort.describe()}] = f.describeTarget(s.portAllowFrom(f.ListenPort), pin)
 		} else if key != SettingRelay && !isPortAttribute(key) {
 			out[label{"setting", key}] = value
@@ -152,13 +152,16 @@ func (l ListenPort) describe() string {
 	return fmt.Sprintf("%s/%s of node %s", text, describeProtocol(l.Protocol), l.Node)
 }
 
-func (f PortForward) describeTarget(list AllowFrom, pin PortTarget) string {
+func (f PortForward) describeTarget(list AllowFrom, pin PortPin) string {
 	text := fmt.Sprintf("%s:%d in network %s", f.Target, f.TargetPort, f.Network)
 	if list != "" {
 		text += ", allowed from " + string(list)
 	}
-	if pin != (PortTarget{}) {
-		text += ", pinned to " + pin.String()
+	if pin.Pin != (PortTarget{}) && !pin.PinVoid {
+		text += ", pinned to " + pin.Pin.String()
+	}
+	if pin.Masquerade {
+		text += ", masqueraded"
 	}
 	return text
 }

@@ -201,6 +201,8 @@ func commandFromPB(p *ipampb.Command) Command {
 		return addPinnedPortForwardFromPB(k.AddPinnedPortForward)
 	case *ipampb.Command_PinPortForward:
 		return pinPortForwardFromPB(k.PinPortForward)
+	case *ipampb.Command_UpdatePortPin:
+		return updatePortPinFromPB(k.UpdatePortPin)
 	case *ipampb.Command_RemovePortForward:
 		return RemovePortForward{listenPortFromPB(k.RemovePortForward.GetListen())}
 	case *ipampb.Command_DownProject:

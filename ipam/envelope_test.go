@@ -46,8 +46,12 @@ func everyCommand() []Command {
 		SetLeaseNames{f, addr, o, LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true}},
 		AddClient{f, addr, Client{"laptop", hashOf(9)}}, RemoveClient{nodeID(1), "laptop"},
 		AddPortForward{ListenPort{"a", ProtocolUDP, addr, false, 2222, 3}, "code", "git", 22, AllowPrivate}, RemovePortForward{ListenPort{"a", ProtocolTCP, netip.Addr{}, true, 2222, 3}},
-		AddPinnedPortForward{AddPortForward{ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, "code", "git", 22, AllowPrivate}, PortTarget{"b", "shop", "web", "web-1", true, true, true}},
-		PinPortForward{nodeID(1), ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, Revision{1, 2}, PortTarget{"b", "shop", "web", "web-1", true, true, true}},
+		AddPinnedPortForward{AddPortForward{ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, "code", "git", 22, AllowPrivate}, PortTarget{"b", "shop", "web", "web-1", true, true, true, "jobs"}, true},
+		PinPortForward{nodeID(1), ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, Revision{1, 2}, PortTarget{"b", "shop", "web", "web-1", true, true, true, ""}},
+		UpdatePortPin{
+			nodeID(1), ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, Revision{1, 2},
+			PortTarget{"b", "shop", "web", "web-1", true, true, true, "jobs"}, PortTarget{"c", "shop", "web", "web-1", true, true, true, "jobs"}, true,
+		},
 		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", AllowNone, true, true, "a"}, SetNetwork{"staging", new(bool), "team-b", AllowPrivate, new(true), new("a")},
 		RemoveNetwork{"staging", true}, AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}}, DenyNetwork{Grant{"staging", DefaultNetwork, 0, 0}},
 		ReclaimNetwork{nodeID(1), HeldNetwork{"staging", 7, mustPrefix("172.31.0.0/20"), 26, true, "default", Revision{1, 7}, []Fence{f}, "172.30.0.0/20", Project{Name: "shop"}}},
@@ -87,7 +91,7 @@ func TestEnvelopeZeroValues(t *testing.T) {
 		CreateToken{}, RevokeToken{}, JoinNode{}, JoinRouter{}, DrainNode{}, RaiseGeneration{}, EndReclaim{}, ClaimHeld{}, SetFacts{}, Set{}, SetService{}, SetLeaseNames{}, AddClient{}, RemoveClient{},
 		SetVoters{}, CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{}, ReclaimNetwork{}, ReportRevoked{},
 		GrowNetwork{}, UpProject{}, DownProject{}, SetIPv6{}, SetPlacement{}, AddPortForward{}, RemovePortForward{}, SetOverride{}, PinPortForward{},
-		AddPinnedPortForward{},
+		AddPinnedPortForward{}, UpdatePortPin{},
 	}}
 	data, err := want.Encode()
 	if err != nil {

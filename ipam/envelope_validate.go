@@ -136,6 +136,8 @@ func checkSizes(c Command) error {
 		return c.checkSizes()
 	case PinPortForward:
 		return c.checkSizes()
+	case UpdatePortPin:
+		return c.checkSizes()
 	case RemovePortForward:
 		return checkSize("node name", c.Node, maxName)
 	case DownProject:
@@ -164,6 +166,8 @@ func checkContent(c Command) error {
 	case AddPinnedPortForward:
 		return c.validate()
 	case PinPortForward:
+		return c.validate()
+	case UpdatePortPin:
 		return c.validate()
 	case RemovePortForward:
 		return asInvalid(c.validate())

@@ -73,6 +73,10 @@ var since = map[protoreflect.FullName]int{
 
 	"stellar.ipam.v1.Command.add_pinned_port_forward": ChosenPinLevel,
 	"stellar.ipam.v1.Command.set_voters":              VotersLevel,
+
+	"stellar.ipam.v1.AddPinnedPortForward.namespace":  PortTargetLevel,
+	"stellar.ipam.v1.AddPinnedPortForward.masquerade": PortTargetLevel,
+	"stellar.ipam.v1.Command.update_port_pin":         PortTargetLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

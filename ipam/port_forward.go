@@ -45,16 +45,12 @@ type PortForward struct {
 	// AllowFrom lists the clients outside the cluster that the listening node admits. It is empty if the port admits
 	// every client, and is never AllowAny.
 	AllowFrom AllowFrom `json:"allowFrom,omitempty"`
-	// Pin is the only target to which the port may lead, besides that target's replicas. It is zero while the port follows
-	// the name in Target.
-	Pin PortTarget `json:"pin,omitzero"`
-	// PinChosen is true if an operator has chosen Pin. Only an operator can move such a pin to another target.
-	PinChosen bool `json:"pinChosen,omitempty"`
+	PortPin
 }
 
 // SameTarget reports whether f and o forward the same ports to the same target.
 func (f PortForward) SameTarget(o PortForward) bool {
-	f.TransitPort, f.AllowFrom, f.Pin, f.PinChosen = o.TransitPort, o.AllowFrom, o.Pin, o.PinChosen
+	f.TransitPort, f.AllowFrom, f.PortPin = o.TransitPort, o.AllowFrom, o.PortPin
 	return f == o
 }
 
@@ -144,7 +140,7 @@ func (t *tables) portForwards() (all []PortForward) {
 		}
 		f, _ := parsePortForward(key, value) // checkSettings has already validated the setting.
 		f.AllowFrom = t.portAllowFrom(f.ListenPort)
-		f.Pin, f.PinChosen = t.portPin(f.ListenPort)
+		f.PortPin = t.portPin(f.ListenPort)
 		all = append(all, f)
 	}
 	revision := func(f PortForward) Revision { return t.revision(object{kindSetting, f.key()}) }
@@ -185,13 +181,19 @@ func freeTransitPort(others []PortForward, l ListenPort, wanted uint16) uint16 {
 	return 0
 }
 
-// portForwards resolves conflicts between the merged forwards, and must run after m.settings. If the backup and the
-// live state use the same port, the most recently changed forward wins. Forwards of removed nodes are dropped.
-func (m *merger) portForwards() error {
+// memberNames returns the set of the merged members' names.
+func (m *merger) memberNames() map[string]bool {
 	members := map[string]bool{}
 	for _, n := range m.out.nodes.all() {
 		members[n.Name] = members[n.Name] || !n.Removed
 	}
+	return members
+}
+
+// portForwards resolves conflicts between the merged forwards, and must run after m.settings. If the backup and the
+// live state use the same port, the most recently changed forward wins. Forwards of removed nodes are dropped.
+func (m *merger) portForwards() error {
+	members := m.memberNames()
 	var kept []PortForward
 	for _, f := range slices.Backward(m.out.portForwards()) {
 		f.TransitPort = freeTransitPort(kept, f.ListenPort, f.TransitPort)

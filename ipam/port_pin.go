@@ -20,70 +20,46 @@ const chosenSuffix = " chosen"
 // an allow-list, a pin has a revision of its own, so that pinning a port does not change the order of the forwards.
 const settingPortPin = "pin/"
 
-// PortTarget identifies what a forwarded port leads to, in terms that outlast a container and a node's ID. It is a
-// project's service, a container or an external service.
-type PortTarget struct {
-	Node    string `json:"node"` // the node's name
-	Project string `json:"project,omitempty"`
-	Service string `json:"service,omitempty"`
-	// Name is the name of the container or the external service. It is empty for a project's service.
-	Name      string `json:"name,omitempty"`
-	External  bool   `json:"external,omitempty"`  // the target is an external service
-	ByLabel   bool   `json:"byLabel,omitempty"`   // Service is the value of the label stellar.io/service
-	Connected bool   `json:"connected,omitempty"` // the target is in a connected Docker network
+// PortPin ties a forwarded port to its target. A port of a level below 9 may have the zero PortPin.
+type PortPin struct {
+	// Pin is the only target to which the port may lead, besides that target's replicas.
+	Pin PortTarget `json:"pin,omitzero"`
+	// PinChosen is true if an operator has chosen a pin of level 8. PinPortForward cannot move such a pin.
+	PinChosen bool `json:"pinChosen,omitempty"`
+	// PinVoid is true if the node of Pin has been removed. The port then leads nowhere, even if another machine joins
+	// under that node's name.
+	PinVoid bool `json:"pinVoid,omitempty"`
+	// Masquerade is true if the target may see a private address in place of each client's address.
+	Masquerade bool `json:"masquerade,omitempty"`
 }
 
-// String returns a text such as "service web of project shop on node home".
-func (t PortTarget) String() string {
-	switch {
-	case t.External:
-		return "external service " + t.Name + " on node " + t.Node
-	case t.Name != "":
-		return "container " + t.Name + " on node " + t.Node
-	case t.Service != "":
-		return "service " + t.Service + " of project " + t.Project + " on node " + t.Node
-	}
-	return "node " + t.Node
-}
-
-// IsSame reports whether t and other describe one target, whose labels or networks may have changed.
-func (t PortTarget) IsSame(other PortTarget) bool {
-	sameName := t.Name == other.Name && (t.Name != "" || t.Service == other.Service)
-	return t.Node == other.Node && t.External == other.External && t.Project == other.Project && sameName
-}
-
-func (t PortTarget) checkSizes() error {
-	return errors.Join(checkSize("node name", t.Node, maxName), checkSize("project name", t.Project, maxHostname),
-		checkSize("service name", t.Service, maxHostname), checkSize("target name", t.Name, maxHostname))
-}
-
-func (t PortTarget) validate() error {
-	isNamed := t.Name != "" || t.Project != "" && t.Service != ""
-	isPlain := plainText(t.Project, maxHostname) && plainText(t.Service, maxHostname) && plainText(t.Name, maxHostname)
-	if !validNodeName(t.Node) || !isNamed || !isPlain {
-		return fmt.Errorf("target of a pin on node %.64q", t.Node)
-	}
-	return nil
-}
+// IsLegacy reports whether the pin is missing, or was stored below PortTargetLevel.
+func (p PortPin) IsLegacy() bool { return p.Pin.Namespace == "" }
 
 func (l ListenPort) pinKey() string { return settingPortPin + l.key() }
+
+// A stored pin has legacyPinFields fields below PortTargetLevel, and pinFields from that level on.
+const legacyPinFields, pinFields = 9, 12
 
 // pinValue encodes the pin of f. The value begins with the name that f follows, so that a merge cannot attach the pin to
 // a forward of the same ports to another name.
 func (f PortForward) pinValue() string {
 	t := f.Pin
 	value := fmt.Sprintf("%s %s %s %s %s %s %t %t %t", f.Network, f.Target, t.Node, t.Project, t.Service, t.Name, t.External, t.ByLabel, t.Connected)
-	if f.PinChosen {
+	switch {
+	case !f.IsLegacy():
+		value += fmt.Sprintf(" %s %t %t", t.Namespace, f.Masquerade, f.PinVoid)
+	case f.PinChosen:
 		value += chosenSuffix
 	}
 	return value
 }
 
-// parsePortPin is the inverse of PortForward.pinValue. It sets only the Network, Target, Pin and PinChosen of f.
+// parsePortPin is the inverse of PortForward.pinValue. It sets only the Network, Target and PortPin of f.
 func parsePortPin(value string) (f PortForward, ok bool) {
 	text, chosen := strings.CutSuffix(value, chosenSuffix)
 	fields := strings.Split(text, " ")
-	if len(fields) != 9 {
+	if len(fields) != legacyPinFields && len(fields) != pinFields {
 		return f, false
 	}
 	f.Network, f.Target, f.PinChosen = fields[0], fields[1], chosen
@@ -92,14 +68,41 @@ func parsePortPin(value string) (f PortForward, ok bool) {
 	f.Pin.External, _ = strconv.ParseBool(fields[6])
 	f.Pin.ByLabel, _ = strconv.ParseBool(fields[7])
 	f.Pin.Connected, _ = strconv.ParseBool(fields[8])
+	if len(fields) == pinFields {
+		f.Pin.Namespace = fields[9]
+		f.Masquerade, _ = strconv.ParseBool(fields[10])
+		f.PinVoid, _ = strconv.ParseBool(fields[11])
+	}
 	return f, f.Pin.validate() == nil && f.pinValue() == value
 }
 
-// portPin returns the pin of a forwarded port, or the zero PortTarget if the port has none.
-func (t *tables) portPin(l ListenPort) (pin PortTarget, chosen bool) {
+// portPin returns the pin of a forwarded port, or the zero PortPin if the port has none.
+func (t *tables) portPin(l ListenPort) PortPin {
 	value, _ := t.settings.get(l.pinKey())
 	pinned, _ := parsePortPin(value)
-	return pinned.Pin, pinned.PinChosen
+	return pinned.PortPin
+}
+
+// needsNode reports whether the pin becomes void when its node is removed. A labelled service belongs to no node. A
+// legacy pin stays as it is, so that an old log gives the same state.
+func (p PortPin) needsNode() bool { return !p.IsLegacy() && !p.Pin.ByLabel }
+
+// putPortPin stores the pin of f. It voids a pin whose node is not a member.
+func (t *tx) putPortPin(f PortForward) {
+	_, isMember := t.byName[f.Pin.Node]
+	f.PinVoid = f.needsNode() && !isMember
+	t.putSetting(f.pinKey(), f.pinValue())
+}
+
+// passPortPins gives the pins that name a former member to the member that replaces it. If successor is no member, as
+// after a removal, the pins become void.
+func (t *tx) passPortPins(former, successor string) {
+	for _, f := range t.portForwards() {
+		if f.Pin.Node == former && !f.IsLegacy() && !f.PinVoid {
+			f.Pin.Node = successor
+			t.putPortPin(f)
+		}
+	}
 }
 
 // PortRevision returns when the forward of exactly these ports was added. It tells a forward from an earlier one that
@@ -116,7 +119,10 @@ func (t *tables) checkPortPinSetting(key, value string) error {
 	}
 	pinned, parsed := parsePortPin(value)
 	level := uint32(PortPinLevel)
-	if pinned.PinChosen {
+	switch {
+	case !pinned.IsLegacy():
+		level = PortTargetLevel
+	case pinned.PinChosen:
 		level = ChosenPinLevel
 	}
 	if !parsed || t.cluster.Level < level {
@@ -149,11 +155,20 @@ func (t *tables) orphanedPins() (keys []string) {
 	return keys
 }
 
-// portPins drops the pins of the forwards that the merge has dropped or replaced. It must run after m.portForwards.
+// portPins drops the pins of the forwards that the merge has dropped or replaced, and voids the pins whose node is no
+// member. It must run after m.portForwards.
 func (m *merger) portPins() error {
 	for _, key := range m.out.orphanedPins() {
 		m.out.settings.delete(key)
 		m.out.setTombstone(object{kindSetting, key}, m.now())
+	}
+	members := m.memberNames()
+	for _, f := range m.out.portForwards() {
+		if f.needsNode() && !f.PinVoid && !members[f.Pin.Node] {
+			f.PinVoid = true
+			m.out.settings.set(f.pinKey(), f.pinValue())
+			m.out.setRevision(object{kindSetting, f.pinKey()}, m.now())
+		}
 	}
 	return nil
 }

@@ -137,7 +137,7 @@ func TestRestoreDropsPinWithPort(t *testing.T) {
 func TestAddPinnedPortForward(t *testing.T) {
 	t.Parallel()
 	s := cluster(t, 2)
-	choose := AddPinnedPortForward{forwardCmd(1, 25, 1), homeProxy}
+	choose := AddPinnedPortForward{Add: forwardCmd(1, 25, 1), Pin: homeProxy}
 	data, err := Envelope{Commands: []Command{choose}}.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -167,8 +167,8 @@ func TestAddPinnedPortForward(t *testing.T) {
 	otherName := choose
 	otherName.Add.Network, otherName.Add.Target = "forge", "mail"
 	refused(t, s, ErrInvalid, otherName)
-	refused(t, s, ErrInvalid, AddPinnedPortForward{choose.Add, PortTarget{Node: "home"}})
-	refused(t, s, ErrNodeNotFound, AddPinnedPortForward{forwardCmd(9, 25, 1), homeProxy})
+	refused(t, s, ErrInvalid, AddPinnedPortForward{Add: choose.Add, Pin: PortTarget{Node: "home"}})
+	refused(t, s, ErrNodeNotFound, AddPinnedPortForward{Add: forwardCmd(9, 25, 1), Pin: homeProxy})
 
 	backup := restoredFrom(t, s)
 	choose.Add.Network, choose.Pin = "forge", homeProxy
@@ -189,7 +189,7 @@ func TestChoosingThePinnedTargetIsStored(t *testing.T) {
 	ok(t, s, forwardCmd(1, 25, 1))
 	ok(t, s, pinCmd(s, homeProxy))
 	before := s.PortForwards()[0]
-	ok(t, s, AddPinnedPortForward{forwardCmd(1, 25, 1), homeProxy})
+	ok(t, s, AddPinnedPortForward{Add: forwardCmd(1, 25, 1), Pin: homeProxy})
 	if after := s.PortForwards()[0]; before.PinChosen || !after.PinChosen {
 		t.Errorf("the port was %+v, and is %+v", before, after)
 	}

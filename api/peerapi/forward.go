@@ -112,6 +112,8 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 		return Own, cmd.Node
 	case ipam.PinPortForward:
 		return Own, cmd.Node
+	case ipam.UpdatePortPin:
+		return Own, cmd.Node
 	case ipam.DownProject:
 		return Own, cmd.Node
 	case ipam.UpProject:

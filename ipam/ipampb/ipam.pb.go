@@ -388,6 +388,7 @@ type Command struct {
 	//	*Command_PinPortForward
 	//	*Command_AddPinnedPortForward
 	//	*Command_SetVoters
+	//	*Command_UpdatePortPin
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -835,6 +836,15 @@ func (x *Command) GetSetVoters() *SetVoters {
 	return nil
 }
 
+func (x *Command) GetUpdatePortPin() *UpdatePortPin {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_UpdatePortPin); ok {
+			return x.UpdatePortPin
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1019,6 +1029,10 @@ type Command_SetVoters struct {
 	SetVoters *SetVoters `protobuf:"bytes,46,opt,name=set_voters,json=setVoters,proto3,oneof"`
 }
 
+type Command_UpdatePortPin struct {
+	UpdatePortPin *UpdatePortPin `protobuf:"bytes,51,opt,name=update_port_pin,json=updatePortPin,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Kind() {}
 
 func (*Command_RegisterNode) isCommand_Kind() {}
@@ -1108,6 +1122,8 @@ func (*Command_PinPortForward) isCommand_Kind() {}
 func (*Command_AddPinnedPortForward) isCommand_Kind() {}
 
 func (*Command_SetVoters) isCommand_Kind() {}
+
+func (*Command_UpdatePortPin) isCommand_Kind() {}
 
 // Prefix is an address block; addr has 4 bytes (IPv4) or 16 (IPv6).
 type Prefix struct {
@@ -4065,6 +4081,8 @@ type AddPinnedPortForward struct {
 	External      bool                   `protobuf:"varint,6,opt,name=external,proto3" json:"external,omitempty"`
 	ByLabel       bool                   `protobuf:"varint,7,opt,name=by_label,json=byLabel,proto3" json:"by_label,omitempty"`
 	Connected     bool                   `protobuf:"varint,8,opt,name=connected,proto3" json:"connected,omitempty"`
+	Namespace     string                 `protobuf:"bytes,9,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Masquerade    bool                   `protobuf:"varint,10,opt,name=masquerade,proto3" json:"masquerade,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4155,6 +4173,205 @@ func (x *AddPinnedPortForward) GetConnected() bool {
 	return false
 }
 
+func (x *AddPinnedPortForward) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *AddPinnedPortForward) GetMasquerade() bool {
+	if x != nil {
+		return x.Masquerade
+	}
+	return false
+}
+
+// UpdatePortPin lets a pin follow its target.
+type UpdatePortPin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // the listening node
+	Listen        *ListenPort            `protobuf:"bytes,2,opt,name=listen,proto3" json:"listen,omitempty"`
+	Added         *Revision              `protobuf:"bytes,3,opt,name=added,proto3" json:"added,omitempty"` // of the forward
+	From          *PortTarget            `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`
+	To            *PortTarget            `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`
+	Masquerade    bool                   `protobuf:"varint,6,opt,name=masquerade,proto3" json:"masquerade,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdatePortPin) Reset() {
+	*x = UpdatePortPin{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdatePortPin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdatePortPin) ProtoMessage() {}
+
+func (x *UpdatePortPin) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdatePortPin.ProtoReflect.Descriptor instead.
+func (*UpdatePortPin) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *UpdatePortPin) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *UpdatePortPin) GetListen() *ListenPort {
+	if x != nil {
+		return x.Listen
+	}
+	return nil
+}
+
+func (x *UpdatePortPin) GetAdded() *Revision {
+	if x != nil {
+		return x.Added
+	}
+	return nil
+}
+
+func (x *UpdatePortPin) GetFrom() *PortTarget {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *UpdatePortPin) GetTo() *PortTarget {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *UpdatePortPin) GetMasquerade() bool {
+	if x != nil {
+		return x.Masquerade
+	}
+	return false
+}
+
+type PortTarget struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // a name
+	Project       string                 `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	Service       string                 `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"`
+	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	External      bool                   `protobuf:"varint,5,opt,name=external,proto3" json:"external,omitempty"`
+	ByLabel       bool                   `protobuf:"varint,6,opt,name=by_label,json=byLabel,proto3" json:"by_label,omitempty"`
+	Connected     bool                   `protobuf:"varint,7,opt,name=connected,proto3" json:"connected,omitempty"`
+	Namespace     string                 `protobuf:"bytes,8,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortTarget) Reset() {
+	*x = PortTarget{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortTarget) ProtoMessage() {}
+
+func (x *PortTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortTarget.ProtoReflect.Descriptor instead.
+func (*PortTarget) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *PortTarget) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *PortTarget) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PortTarget) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *PortTarget) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PortTarget) GetExternal() bool {
+	if x != nil {
+		return x.External
+	}
+	return false
+}
+
+func (x *PortTarget) GetByLabel() bool {
+	if x != nil {
+		return x.ByLabel
+	}
+	return false
+}
+
+func (x *PortTarget) GetConnected() bool {
+	if x != nil {
+		return x.Connected
+	}
+	return false
+}
+
+func (x *PortTarget) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
 type RemovePortForward struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Listen        *ListenPort            `protobuf:"bytes,1,opt,name=listen,proto3" json:"listen,omitempty"`
@@ -4164,7 +4381,7 @@ type RemovePortForward struct {
 
 func (x *RemovePortForward) Reset() {
 	*x = RemovePortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4176,7 +4393,7 @@ func (x *RemovePortForward) String() string {
 func (*RemovePortForward) ProtoMessage() {}
 
 func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4189,7 +4406,7 @@ func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePortForward.ProtoReflect.Descriptor instead.
 func (*RemovePortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RemovePortForward) GetListen() *ListenPort {
@@ -4212,7 +4429,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4441,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4454,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Grant) GetFrom() string {
@@ -4277,7 +4494,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4289,7 +4506,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4302,7 +4519,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -4321,7 +4538,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4550,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4563,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -4366,7 +4583,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4378,7 +4595,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4391,7 +4608,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -4417,7 +4634,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4646,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4659,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -4461,7 +4678,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4473,7 +4690,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4486,7 +4703,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -4505,7 +4722,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4517,7 +4734,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4530,7 +4747,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -4551,7 +4768,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4563,7 +4780,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4576,7 +4793,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Revision) GetGeneration() uint64 {
@@ -4615,7 +4832,7 @@ type ReclaimNetwork struct {
 
 func (x *ReclaimNetwork) Reset() {
 	*x = ReclaimNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4627,7 +4844,7 @@ func (x *ReclaimNetwork) String() string {
 func (*ReclaimNetwork) ProtoMessage() {}
 
 func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4640,7 +4857,7 @@ func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
 func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{54}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReclaimNetwork) GetNode() string {
@@ -4760,7 +4977,7 @@ type ReportRevoked struct {
 
 func (x *ReportRevoked) Reset() {
 	*x = ReportRevoked{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4772,7 +4989,7 @@ func (x *ReportRevoked) String() string {
 func (*ReportRevoked) ProtoMessage() {}
 
 func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4785,7 +5002,7 @@ func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
 func (*ReportRevoked) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{55}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReportRevoked) GetNode() string {
@@ -4868,7 +5085,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xe8\x17\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xb2\x18\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -4929,7 +5146,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x10pin_port_forward\x18- \x01(\v2\x1f.stellar.ipam.v1.PinPortForwardH\x00R\x0epinPortForward\x12^\n" +
 	"\x17add_pinned_port_forward\x182 \x01(\v2%.stellar.ipam.v1.AddPinnedPortForwardH\x00R\x14addPinnedPortForward\x12;\n" +
 	"\n" +
-	"set_voters\x18. \x01(\v2\x1a.stellar.ipam.v1.SetVotersH\x00R\tsetVotersB\x06\n" +
+	"set_voters\x18. \x01(\v2\x1a.stellar.ipam.v1.SetVotersH\x00R\tsetVoters\x12H\n" +
+	"\x0fupdate_port_pin\x183 \x01(\v2\x1e.stellar.ipam.v1.UpdatePortPinH\x00R\rupdatePortPinB\x06\n" +
 	"\x04kind\"0\n" +
 	"\x06Prefix\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\fR\x04addr\x12\x12\n" +
@@ -5188,7 +5406,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bexternal\x18\b \x01(\bR\bexternal\x12\x19\n" +
 	"\bby_label\x18\t \x01(\bR\abyLabel\x12\x1c\n" +
 	"\tconnected\x18\n" +
-	" \x01(\bR\tconnected\"\x87\x02\n" +
+	" \x01(\bR\tconnected\"\xc5\x02\n" +
 	"\x14AddPinnedPortForward\x121\n" +
 	"\x03add\x18\x01 \x01(\v2\x1f.stellar.ipam.v1.AddPortForwardR\x03add\x12\x1f\n" +
 	"\vtarget_node\x18\x02 \x01(\tR\n" +
@@ -5198,7 +5416,31 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x1a\n" +
 	"\bexternal\x18\x06 \x01(\bR\bexternal\x12\x19\n" +
 	"\bby_label\x18\a \x01(\bR\abyLabel\x12\x1c\n" +
-	"\tconnected\x18\b \x01(\bR\tconnected\"H\n" +
+	"\tconnected\x18\b \x01(\bR\tconnected\x12\x1c\n" +
+	"\tnamespace\x18\t \x01(\tR\tnamespace\x12\x1e\n" +
+	"\n" +
+	"masquerade\x18\n" +
+	" \x01(\bR\n" +
+	"masquerade\"\x87\x02\n" +
+	"\rUpdatePortPin\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x123\n" +
+	"\x06listen\x18\x02 \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x06listen\x12/\n" +
+	"\x05added\x18\x03 \x01(\v2\x19.stellar.ipam.v1.RevisionR\x05added\x12/\n" +
+	"\x04from\x18\x04 \x01(\v2\x1b.stellar.ipam.v1.PortTargetR\x04from\x12+\n" +
+	"\x02to\x18\x05 \x01(\v2\x1b.stellar.ipam.v1.PortTargetR\x02to\x12\x1e\n" +
+	"\n" +
+	"masquerade\x18\x06 \x01(\bR\n" +
+	"masquerade\"\xdb\x01\n" +
+	"\n" +
+	"PortTarget\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x18\n" +
+	"\aservice\x18\x03 \x01(\tR\aservice\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x1a\n" +
+	"\bexternal\x18\x05 \x01(\bR\bexternal\x12\x19\n" +
+	"\bby_label\x18\x06 \x01(\bR\abyLabel\x12\x1c\n" +
+	"\tconnected\x18\a \x01(\bR\tconnected\x12\x1c\n" +
+	"\tnamespace\x18\b \x01(\tR\tnamespace\"H\n" +
 	"\x11RemovePortForward\x123\n" +
 	"\x06listen\x18\x01 \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x06listen\"[\n" +
 	"\x05Grant\x12\x12\n" +
@@ -5294,7 +5536,7 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(Mode)(0),                    // 0: stellar.ipam.v1.Mode
 	(Role)(0),                    // 1: stellar.ipam.v1.Role
@@ -5345,17 +5587,19 @@ var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(*AddPortForward)(nil),       // 46: stellar.ipam.v1.AddPortForward
 	(*PinPortForward)(nil),       // 47: stellar.ipam.v1.PinPortForward
 	(*AddPinnedPortForward)(nil), // 48: stellar.ipam.v1.AddPinnedPortForward
-	(*RemovePortForward)(nil),    // 49: stellar.ipam.v1.RemovePortForward
-	(*Grant)(nil),                // 50: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),         // 51: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),          // 52: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),            // 53: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),      // 54: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),           // 55: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),            // 56: stellar.ipam.v1.ClaimHeld
-	(*Revision)(nil),             // 57: stellar.ipam.v1.Revision
-	(*ReclaimNetwork)(nil),       // 58: stellar.ipam.v1.ReclaimNetwork
-	(*ReportRevoked)(nil),        // 59: stellar.ipam.v1.ReportRevoked
+	(*UpdatePortPin)(nil),        // 49: stellar.ipam.v1.UpdatePortPin
+	(*PortTarget)(nil),           // 50: stellar.ipam.v1.PortTarget
+	(*RemovePortForward)(nil),    // 51: stellar.ipam.v1.RemovePortForward
+	(*Grant)(nil),                // 52: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),         // 53: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),          // 54: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),            // 55: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),      // 56: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),           // 57: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),            // 58: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),             // 59: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),       // 60: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),        // 61: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,   // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -5376,10 +5620,10 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	24,  // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
 	25,  // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
 	26,  // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	53,  // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	54,  // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	55,  // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	56,  // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	55,  // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	56,  // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	57,  // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	58,  // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
 	28,  // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
 	29,  // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
 	33,  // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
@@ -5388,11 +5632,11 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	37,  // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
 	38,  // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
 	39,  // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	51,  // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	52,  // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	53,  // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	54,  // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
 	34,  // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	58,  // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
-	59,  // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	60,  // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	61,  // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
 	40,  // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
 	42,  // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
 	43,  // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
@@ -5400,69 +5644,74 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	27,  // 39: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
 	44,  // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
 	46,  // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
-	49,  // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
+	51,  // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
 	30,  // 43: stellar.ipam.v1.Command.set_override:type_name -> stellar.ipam.v1.SetOverride
 	47,  // 44: stellar.ipam.v1.Command.pin_port_forward:type_name -> stellar.ipam.v1.PinPortForward
 	48,  // 45: stellar.ipam.v1.Command.add_pinned_port_forward:type_name -> stellar.ipam.v1.AddPinnedPortForward
 	31,  // 46: stellar.ipam.v1.Command.set_voters:type_name -> stellar.ipam.v1.SetVoters
-	2,   // 47: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,   // 48: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,   // 49: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,   // 50: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,   // 51: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,   // 52: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,   // 53: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,   // 54: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10,  // 55: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 56: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 57: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 58: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,   // 59: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10,  // 60: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 61: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 62: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 63: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,   // 64: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,   // 65: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,   // 66: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,   // 67: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,   // 68: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12,  // 69: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,   // 70: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12,  // 71: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,   // 72: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
-	10,  // 73: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 74: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 75: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 76: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 77: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,   // 78: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,   // 79: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,   // 80: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
-	7,   // 81: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	7,   // 82: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
-	41,  // 83: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
-	7,   // 84: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	45,  // 85: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	45,  // 86: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	57,  // 87: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
-	46,  // 88: stellar.ipam.v1.AddPinnedPortForward.add:type_name -> stellar.ipam.v1.AddPortForward
-	45,  // 89: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	50,  // 90: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	50,  // 91: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10,  // 92: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	7,   // 93: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	57,  // 94: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
-	10,  // 95: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
-	7,   // 96: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	57,  // 97: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
-	50,  // 98: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
-	45,  // 99: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
-	100, // [100:100] is the sub-list for method output_type
-	100, // [100:100] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	49,  // 47: stellar.ipam.v1.Command.update_port_pin:type_name -> stellar.ipam.v1.UpdatePortPin
+	2,   // 48: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,   // 49: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 50: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,   // 51: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,   // 52: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,   // 53: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,   // 54: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,   // 55: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10,  // 56: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 57: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 58: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 59: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,   // 60: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10,  // 61: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 62: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 63: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 64: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,   // 65: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 66: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,   // 67: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 68: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,   // 69: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12,  // 70: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,   // 71: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12,  // 72: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,   // 73: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
+	10,  // 74: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 75: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 76: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 77: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 78: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,   // 79: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,   // 80: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,   // 81: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
+	7,   // 82: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	7,   // 83: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
+	41,  // 84: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
+	7,   // 85: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	45,  // 86: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	45,  // 87: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	59,  // 88: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
+	46,  // 89: stellar.ipam.v1.AddPinnedPortForward.add:type_name -> stellar.ipam.v1.AddPortForward
+	45,  // 90: stellar.ipam.v1.UpdatePortPin.listen:type_name -> stellar.ipam.v1.ListenPort
+	59,  // 91: stellar.ipam.v1.UpdatePortPin.added:type_name -> stellar.ipam.v1.Revision
+	50,  // 92: stellar.ipam.v1.UpdatePortPin.from:type_name -> stellar.ipam.v1.PortTarget
+	50,  // 93: stellar.ipam.v1.UpdatePortPin.to:type_name -> stellar.ipam.v1.PortTarget
+	45,  // 94: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	52,  // 95: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	52,  // 96: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10,  // 97: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,   // 98: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	59,  // 99: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10,  // 100: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	7,   // 101: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	59,  // 102: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	52,  // 103: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	45,  // 104: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
+	105, // [105:105] is the sub-list for method output_type
+	105, // [105:105] is the sub-list for method input_type
+	105, // [105:105] is the sub-list for extension type_name
+	105, // [105:105] is the sub-list for extension extendee
+	0,   // [0:105] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -5516,6 +5765,7 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_PinPortForward)(nil),
 		(*Command_AddPinnedPortForward)(nil),
 		(*Command_SetVoters)(nil),
+		(*Command_UpdatePortPin)(nil),
 	}
 	file_ipam_ipampb_ipam_proto_msgTypes[28].OneofWrappers = []any{}
 	file_ipam_ipampb_ipam_proto_msgTypes[34].OneofWrappers = []any{}
@@ -5525,7 +5775,7 @@ func file_ipam_ipampb_ipam_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   56,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,112 @@
+package ipam
+
+import (
+	"errors"
+	"fmt"
+
+	"stellar.io/stellar/ipam/ipampb"
+)
+
+// PortTargetLevel is the Level from which each new port has a pin with a namespace, and may be masqueraded.
+const PortTargetLevel = 9
+
+// DefaultNamespace is the PortTarget.Namespace of the containers in containerd's default namespace, and of Docker's.
+const DefaultNamespace = "default"
+
+// PortTarget identifies what a forwarded port leads to, in terms that outlast a container and a node's ID. It is a
+// project's service, a container or an external service.
+type PortTarget struct {
+	Node    string `json:"node"` // the node's name
+	Project string `json:"project,omitempty"`
+	Service string `json:"service,omitempty"`
+	// Name is the name of the container or the external service. It is empty for a project's service.
+	Name     string `json:"name,omitempty"`
+	External bool   `json:"external,omitempty"` // the target is an external service
+	// ByLabel is true if Service is the value of the label stellar.io/service. The target is then every container of
+	// Namespace with that label, and the other fields describe one of those containers.
+	ByLabel bool `json:"byLabel,omitempty"`
+	// Connected is stored in the pins of levels 7 and 8, and has no effect.
+	Connected bool `json:"connected,omitempty"`
+	// Namespace is the target's namespace of containerd. It is empty in the pins of levels 7 and 8.
+	Namespace string `json:"namespace,omitempty"`
+}
+
+// String returns a text such as "service web of project shop on node home".
+func (t PortTarget) String() string {
+	where := " on node " + t.Node
+	if t.Namespace != "" && t.Namespace != DefaultNamespace && !t.External {
+		where = " in namespace " + t.Namespace + where
+	}
+	switch {
+	case t.External:
+		return "external service " + t.Name + where
+	case t.ByLabel && t.Project == "":
+		return "service " + t.Service + where
+	case t.Name != "":
+		return "container " + t.Name + where
+	case t.Service != "":
+		return "service " + t.Service + " of project " + t.Project + where
+	}
+	return "node " + t.Node
+}
+
+// IsSame reports whether t and other describe one target, whose labels or networks may have changed.
+func (t PortTarget) IsSame(other PortTarget) bool {
+	sameName := t.Name == other.Name && (t.Name != "" || t.Service == other.Service)
+	samePlace := t.Node == other.Node && t.sharesNamespace(other)
+	return samePlace && t.External == other.External && t.Project == other.Project && sameName
+}
+
+// SharesLabel reports whether t and other are in one namespace, and have the same label stellar.io/service.
+func (t PortTarget) SharesLabel(other PortTarget) bool {
+	return t.ByLabel && other.ByLabel && t.Service == other.Service && t.sharesNamespace(other)
+}
+
+// sharesNamespace reports whether both targets may be in one namespace. An unknown namespace matches each namespace.
+func (t PortTarget) sharesNamespace(other PortTarget) bool {
+	return t.Namespace == "" || other.Namespace == "" || t.Namespace == other.Namespace
+}
+
+// mayBecome reports whether a pin can follow its target from t to next. The listener knows more about both targets, so
+// this rule only limits what a faulty listener can do.
+func (t PortTarget) mayBecome(next PortTarget) bool {
+	switch {
+	case t.ByLabel:
+		return t.SharesLabel(next)
+	case t.Name != "":
+		return t.IsSame(next)
+	}
+	return t.Project == next.Project && (t.Service == next.Service || next.ByLabel)
+}
+
+func (t PortTarget) checkSizes() error {
+	return errors.Join(checkSize("node name", t.Node, maxName), checkSize("project name", t.Project, maxHostname),
+		checkSize("service name", t.Service, maxHostname), checkSize("target name", t.Name, maxHostname),
+		checkSize("namespace", t.Namespace, maxHostname))
+}
+
+func (t PortTarget) validate() error {
+	isNamed := t.Name != "" || t.Project != "" && t.Service != ""
+	isPlain := plainText(t.Project, maxHostname) && plainText(t.Service, maxHostname) && plainText(t.Name, maxHostname)
+	if !validNodeName(t.Node) || !isNamed || !isPlain || !plainText(t.Namespace, maxHostname) {
+		return fmt.Errorf("target of a pin on node %.64q", t.Node)
+	}
+	return nil
+}
+
+func portTargetToPB(t PortTarget) *ipampb.PortTarget {
+	if t == (PortTarget{}) {
+		return nil
+	}
+	return &ipampb.PortTarget{
+		Node: t.Node, Project: t.Project, Service: t.Service, Name: t.Name,
+		External: t.External, ByLabel: t.ByLabel, Connected: t.Connected, Namespace: t.Namespace,
+	}
+}
+
+func portTargetFromPB(m *ipampb.PortTarget) PortTarget {
+	return PortTarget{
+		Node: m.GetNode(), Project: m.GetProject(), Service: m.GetService(), Name: m.GetName(),
+		External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(), Namespace: m.GetNamespace(),
+	}
+}
