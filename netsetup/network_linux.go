@@ -10,6 +10,7 @@
 //	filters        the list of networks, and the ruleset that package noderules builds for the node
 //	forwarding     the uplinks: forwarding sysctls, policy routing, and the ports that are forwarded between nodes
 //	dockerBridges  Docker's bridges that are parts of networks, and the translation of their containers' leases
+//	foreignLinks   the interfaces that attached containers have from other programs
 //	iptables       the exception in other programs' FORWARD and INPUT chains
 //	publishing     published ports
 //	nodeLinks      the bridge or the gateway address
@@ -53,6 +54,7 @@ type Network struct {
 	filters    *filters
 	forwarding *forwarding
 	docker     *dockerBridges
+	foreign    *foreignLinks
 	iptables   *iptables
 	ports      *publishing
 	node       *nodeLinks
@@ -85,6 +87,7 @@ func New(cfg Config) (*Network, error) {
 	n.filters = newFilters(env, n.table, n.v6)
 	n.forwarding = newForwarding(n.filters)
 	n.docker = newDockerBridges(n.forwarding)
+	n.foreign = &foreignLinks{env: env, filters: n.filters}
 	n.iptables = &iptables{env: env, docker: n.docker, v6: n.v6, filters: n.filters, forwarding: n.forwarding, backends: newBackends()}
 	n.ports = &publishing{env: env, table: n.table, v6: n.v6, filters: n.filters, forwarding: n.forwarding, bridge: bridge, moved: make(chan struct{}, 1)}
 	n.node = &nodeLinks{env: env, ports: n.ports, bridge: bridge, gateway: &gateway{env: env, table: n.table, filters: n.filters, docker: n.docker}}

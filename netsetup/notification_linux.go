@@ -95,6 +95,9 @@ func (w *watcher) link(typ uint16, body []byte) {
 	if typ == unix.RTM_NEWLINK && w.awaitsLink(l.Index) && w.mayBeUplink(l, nl.DeserializeIfInfomsg(body)) {
 		w.record(func(s *changes) { s.uplinks = true })
 	}
+	if w.n.foreign.concerns(l) {
+		w.record(func(s *changes) { s.foreign = true })
+	}
 	if w.n.docker.concerns(l) {
 		w.record(func(s *changes) { s.docker = true })
 	}

@@ -31,6 +31,9 @@ func (n *Network) takeOverRules(c *nlx.Conn, links []nlx.Link) error {
 	node.BridgeInUse = slices.ContainsFunc(links, func(l nlx.Link) bool { return l.Group == linkGroup && l.MasterIndex != 0 })
 	node.Lookalikes = findLookalikes(links)
 	node.Endpoints = fs.adoptEndpoints(c, installed.Endpoints, networks)
+	if node.ForeignLinks, err = findForeignLinks(c, links); err != nil {
+		return err
+	}
 	if err := n.forwarding.describeCurrent(c, &node); err != nil {
 		return err
 	}

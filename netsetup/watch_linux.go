@@ -90,6 +90,7 @@ type changes struct {
 	uplinks   bool         // routes, rules, addresses, and which interfaces forward
 	fast      bool         // the fast path's filters or uplinks
 	docker    bool         // Docker's bridges, or our endpoints on them
+	foreign   bool         // other programs' veths, or our endpoints in the same namespaces
 	ipv6      bool         // what syncHost sets up
 	endpoints map[int]bool // host ends that looked wrong
 	gone      []int        // host ends that were deleted
@@ -209,6 +210,9 @@ func (w *watcher) handleChanges(ctx context.Context) error {
 	if s.ipv6 { // first, for the host may have had IPv6 disabled
 		errs = append(errs, w.n.ipv6.sync(ctx))
 	}
+	if s.foreign {
+		errs = append(errs, w.n.foreign.sync(ctx))
+	}
 	if s.node || s.uplinks {
 		errs = append(errs, w.n.node.sync(ctx))
 	}
@@ -317,7 +321,7 @@ func (w *watcher) audit(ctx context.Context) error {
 	if err == nil {
 		w.n.ensured.Store(true)
 	}
-	err = errors.Join(err, w.n.ipv6.sync(ctx))
+	err = errors.Join(err, w.n.ipv6.sync(ctx), w.n.foreign.sync(ctx))
 	if w.n.loaded.Load() {
 		w.n.fast.sync()
 	}

@@ -92,6 +92,7 @@ func (b *builder) forwardedPackets() {
 		b.refuseIPv6WithoutMasquerade(),
 		b.acceptInsideNetworks(),
 		b.confineClients(),
+		b.protectTunnelledHosts(),
 		b.checkDockerBridges(), // The next two checks read the mark that this check sets.
 		b.checkAllowFrom(),
 		b.isolateNetworks(),

@@ -20,6 +20,7 @@
 //     The chain then accepts a packet that has nothing to do with Stellar, drops a packet that would bypass the tunnel, and
 //     accepts a packet inside one network (shortcut.go).
 //  6. Every other packet passes the remaining checks of that chain: WireGuard clients stay in the cluster (transit.go),
+//     only Stellar's containers reach another node's own addresses through the tunnel (nodeaccess.go),
 //     Docker's bridges use their own addresses (docker.go), outside sources need --allow-from (ingress.go), traffic
 //     between networks needs a grant (isolation.go), and no container reaches another node's agent (agent.go).
 //  7. The host's own rules follow, because an accept ends only Stellar's chain. If iptables drops by default, it gets

@@ -20,6 +20,8 @@ type Node struct {
 
 	// Endpoints holds the source addresses that each container may use, keyed by the host-side interface name.
 	Endpoints map[string]Endpoint
+	// ForeignLinks lists the interfaces that these containers have from other programs.
+	ForeignLinks []ForeignLink
 	// BridgeInUse is true once a container has been attached to Stellar's bridge. Until then, the bridge's
 	// anti-spoofing filter is inactive, so that it does not slow down other programs' bridges.
 	BridgeInUse bool

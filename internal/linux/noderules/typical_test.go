@@ -31,6 +31,7 @@ func typicalHost() Node {
 	n.TunnelTo, n.TunnelFrom = remote, remote
 	n.Ingress.Named, n.Ingress.Remote = prefixes("10.223.64.0/18"), remote
 	n.Ingress.Members = append(prefixes("192.0.2.2/32"), remote...)
+	n.ForeignLinks = []ForeignLink{{Ingress: "br-0123456789ab", MAC: endpoint("172.18.0.2", true).MAC}}
 	n.Docker = &Docker{Uplinks: []string{"eth0", n.Tunnel}, NoGuests: n.Ingress.Named}
 
 	ports := publish.Range{Port: publish.Port{Protocol: unix.IPPROTO_TCP, HostPort: 20000, Container: 443}, Count: 1}
