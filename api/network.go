@@ -16,7 +16,7 @@ type NetworkSpec struct {
 	SubnetPrefix int          // prefix length of each node's subnet
 	Internal     bool
 	Namespaces   []string       // containerd namespaces that may use it, "*" being all
-	AllowFrom    ipam.AllowFrom // empty: ipam.DefaultAllowFrom; if Docker is set, ipam.AllowNone unless the cluster has an infrastructure router
+	AllowFrom    ipam.AllowFrom // empty: ipam.AllowNone
 	Docker       bool           // as in Network
 	Discovery    bool           // as in Network
 	Exit         string         // as in Network; empty: unchanged

@@ -1,10 +1,6 @@
 package api
 
-import (
-	"net/netip"
-
-	"stellar.io/stellar/ipam"
-)
+import "net/netip"
 
 // ProjectSpec asks for the networks of a compose project on this node.
 type ProjectSpec struct {
@@ -12,8 +8,8 @@ type ProjectSpec struct {
 	Namespace string // the containerd namespace of the containers; defaults to "default"
 	Join      bool   // allow joining a project that already runs on another node
 	Networks  []ProjectNetwork
-	// Docker is true if Docker runs the project's containers on this node. New networks then get ipam.AllowNone,
-	// unless the cluster has an infrastructure router.
+	// Docker is true if Docker runs the project's containers on this node. Without it, an agent below level 9 opens
+	// new networks to private addresses.
 	Docker bool
 }
 
@@ -38,9 +34,6 @@ type ProjectUp struct {
 type ProjectDown struct {
 	Left []string `json:"left"` // networks that this node has left
 	Kept []string `json:"kept"` // networks in which this node still has containers
-	// DockerAllowFrom is the default allow-from setting for new networks of Docker projects. It does not apply to
-	// internal networks. An older agent leaves it empty.
-	DockerAllowFrom ipam.AllowFrom `json:"dockerAllowFrom,omitempty"`
 }
 
 // Placement describes the services of a compose project on one node. Its lists are sorted.

@@ -31,7 +31,7 @@ func TestOldNodeJoinsNewCluster(t *testing.T) {
 	old.startAgent()
 	restricted.awaitReady()
 	open.awaitReady()
-	restricted.wantListed(`"allowFrom": "private"`, "network", "inspect", "default", "-o", "json")
+	restricted.wantListed(`"allowFrom": "none"`, "network", "inspect", "default", "-o", "json")
 
 	_, err := old.tryJoin(restricted, restricted.token())
 	if want := "version " + from.commit + " of Stellar is too old for this cluster"; err == nil || !strings.Contains(err.Error(), want) {

@@ -128,7 +128,7 @@ func wantAllowFromRefused(t *testing.T, from release, upgraded, old *node) {
 	old.refusesProject(api.CodeConflict, "too old for compose projects", projectOf("shop", false, api.ProjectNetwork{Name: "shop"}))
 	name := "mixed-" + upgraded.name
 	out := upgraded.cli("network", "create", name, "-o", "json")
-	if !strings.Contains(out, `"allowFrom": "any"`) || !strings.Contains(out, "stellar network set "+name+" --allow-from private") {
+	if !strings.Contains(out, `"allowFrom": "any"`) || !strings.Contains(out, "stellar network set "+name+" --allow-from none") {
 		t.Errorf("network create at %s, while %s is old:\n%s", upgraded.name, old.name, out)
 	}
 	old.followed(name)
@@ -156,7 +156,7 @@ func restrictSources(t *testing.T, nodes []*node) {
 	nodes[0].cli("network", "create", "upgraded")
 	nodes[1].cli("network", "set", "default", "--allow-from", "none")
 	for _, n := range nodes {
-		n.wantListed(`"allowFrom": "private"`, "network", "inspect", "upgraded", "-o", "json")
+		n.wantListed(`"allowFrom": "none"`, "network", "inspect", "upgraded", "-o", "json")
 		n.wantListed(`"allowFrom": "none"`, "network", "inspect", "default", "-o", "json")
 	}
 }

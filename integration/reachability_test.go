@@ -160,8 +160,8 @@ func TestWhoReachesAContainer(t *testing.T) {
 		}
 	}
 
-	// A new cluster and a new network allow private sources.
-	walk(slices.Index(columns, "address, private"))
+	// A new cluster and a new network admit no outside machine.
+	walk(slices.Index(columns, "address, none"))
 	a.finds()
 	for column, title := range columns {
 		allowFrom, isAddress := strings.CutPrefix(title, "address, ")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -42,7 +43,11 @@ func TestRouterAgent(t *testing.T) {
 	gw := newRouter(t, s.Router)
 	gw.startAgent()
 	gw.refuses(7, "infrastructure router", "cluster", "init")
-	gw.join(a, a.token())
+	joined, err := gw.tryJoin(a, a.token(), "-o", "json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	gw.awaitReady()
 	ea, eb := a.start("ca"), b.start("cb")
 	a.firstReply("ca", eb.Address)
 	want := "172.16.0.0/22 via 192.168.1.11 dev eth1 blackhole 172.16.0.0/12 metric 4294967295 172.16.4.0/22 via 192.168.2.12 dev eth2 172.16.8.0/22 via 192.168.1.13 dev eth1"
@@ -65,6 +70,7 @@ func TestRouterAgent(t *testing.T) {
 	if out := gw.cli("route", "ls"); !strings.Contains(out, "blackhole") || strings.Count(out, " ok") != 4 {
 		t.Errorf("route ls of the router:\n%s", out)
 	}
+	openToLAN(t, s, a, eb, joined)
 
 	lost := a.pinging("ca", eb.Address)
 	back := b.pinging("cb", ea.Address)
@@ -98,4 +104,30 @@ func TestRouterAgent(t *testing.T) {
 	if got() != "" || !strings.Contains(s.Router.Run(t, "ip", "route"), "172.30.0.0/16 via 192.168.1.200") {
 		t.Errorf("after `agent cleanup` the router has\n%s", s.Router.Run(t, "ip", "route"))
 	}
+}
+
+// openToLAN checks that the members reach a container through the router, and that another machine of the LAN does so
+// only after the command that the router's join has printed. `trace` must name a command too.
+func openToLAN(t *testing.T, s testx.Switches, control *node, target endpoint, joinOutput string) {
+	t.Helper()
+	const desktop = "192.168.1.77"
+	s.Outside.Run(t, "ip", "address", "add", desktop+"/24", "dev", "switch1")
+	s.Outside.Run(t, "ip", "route", "add", "172.16.0.0/12", "via", s.RouterOf(0))
+	for _, member := range []*testx.NetNS{control.host, s.Router} {
+		member.Run(t, "ping", "-c", "1", "-w", pingWait, target.Address)
+	}
+	if out, err := s.Outside.Output("ping", "-c", "1", "-W", "1", target.Address); err == nil {
+		t.Errorf("a machine of the LAN reaches a new cluster's container:\n%s", out)
+	}
+	code, text := control.causeOf(desktop, target.Container)
+	if code != "allow-from" || !strings.Contains(text, "stellar network set default --allow-from "+desktop) {
+		t.Errorf("trace from the refused machine:\n%s", text)
+	}
+
+	command := regexp.MustCompile(`stellar (network set [^"]+)`).FindStringSubmatch(joinOutput)
+	if command == nil {
+		t.Fatalf("the router's join prints no command that opens a network:\n%s", joinOutput)
+	}
+	control.cli(strings.Fields(command[1])...)
+	s.Outside.Run(t, "ping", "-c", "1", "-w", pingWait, target.Address)
 }

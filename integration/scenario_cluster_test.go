@@ -154,11 +154,7 @@ func (c *scenarioCluster) form() {
 	w, first := c.world, c.nodes[0]
 	managed := w.Bridges && !w.ConnectsBridges
 	allowFrom := func(n scenario.Network) []string {
-		isDefault := n.AllowFrom == "private"
-		if managed && n.Name != "default" { // A node publishes its router only some time after it has joined.
-			isDefault = n.AllowFrom == "none" && !w.HasRouter()
-		}
-		if w.Old || n.Internal || isDefault {
+		if w.Old || n.AllowFrom == "none" { // That is the default.
 			return nil
 		}
 		return []string{"--allow-from", n.AllowFrom}

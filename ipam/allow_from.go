@@ -20,14 +20,6 @@ const (
 	AllowNone    AllowFrom = "none"
 )
 
-// DefaultAllowFrom returns the allowed sources for a network that is created without --allow-from.
-func DefaultAllowFrom(internal bool) AllowFrom {
-	if internal {
-		return AllowNone
-	}
-	return AllowPrivate
-}
-
 // AllowFromLevel is the Level that introduced AllowFrom.
 const AllowFromLevel = 3
 

@@ -28,8 +28,17 @@ type UpProject struct {
 	HostRanges []netip.Prefix // ranges to avoid when picking prefixes
 	// Former maps network names to the node's previous subnets, which are reused if they are free. The field requires Level 4.
 	Former map[string]netip.Prefix
-	// Closed makes new networks start with AllowNone instead of DefaultAllowFrom. The field requires Level 5.
+	// Closed makes new networks start with AllowNone instead of AllowPrivate. The field requires Level 5.
 	Closed bool
+}
+
+// initialAllowFrom returns the allowed sources of a network that c creates. It runs while a log entry is applied, so
+// its results must never change. Agents choose the default by setting Closed.
+func (c UpProject) initialAllowFrom(internal bool) AllowFrom {
+	if internal || c.Closed {
+		return AllowNone
+	}
+	return AllowPrivate
 }
 
 // closedProjectLevel is the Level that introduced UpProject.Closed.
@@ -85,7 +94,7 @@ func (c UpProject) apply(t *tx) Result {
 	for _, s := range steps {
 		switch was, _ := t.networks.get(s.Name); {
 		case s.create:
-			t.addNetwork(s.Network, Access{Internal: s.internal, Namespaces: c.Namespace}, DefaultAllowFrom(s.internal || c.Closed))
+			t.addNetwork(s.Network, Access{Internal: s.internal, Namespaces: c.Namespace}, c.initialAllowFrom(s.internal))
 			t.setDiscovery(s.Name, hadDiscovery[s.Name])
 		case s.Added != was.Added:
 			t.putPrefixes(s.Network)

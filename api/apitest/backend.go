@@ -275,7 +275,7 @@ func (b *Backend) InitCluster(_ context.Context, s api.ClusterSpec) (api.Cluster
 		s.SubnetPrefix = 22
 	}
 	if s.AllowFrom == "" {
-		s.AllowFrom = ipam.DefaultAllowFrom(false)
+		s.AllowFrom = ipam.AllowNone
 	}
 	err = b.apply(
 		ipam.InitCluster{ClusterID: ClusterID, Network: ipam.DefaultNetwork, Prefix: s.Network, SubnetBits: s.SubnetPrefix, AllowFrom: s.AllowFrom},

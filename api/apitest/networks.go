@@ -21,7 +21,7 @@ func (b *Backend) CreateNetwork(_ context.Context, s api.NetworkSpec) (api.Netwo
 		return api.NetworkDetail{}, err
 	}
 	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces), Exit: s.Exit}
-	c.AllowFrom, c.Docker = cmp.Or(s.AllowFrom, ipam.DefaultAllowFrom(s.Internal)), s.Docker
+	c.AllowFrom, c.Docker = cmp.Or(s.AllowFrom, ipam.AllowNone), s.Docker
 	if c.Namespaces == "" {
 		c.Namespaces = "default"
 	}

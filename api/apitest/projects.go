@@ -28,7 +28,7 @@ func (b *Backend) UpProject(_ context.Context, s api.ProjectSpec) (up api.Projec
 }
 
 func upCommand(s api.ProjectSpec) ipam.UpProject {
-	c := ipam.UpProject{Node: NodeID, Project: s.Name, Namespace: cmp.Or(s.Namespace, "default"), Join: s.Join, Outside: true}
+	c := ipam.UpProject{Node: NodeID, Project: s.Name, Namespace: cmp.Or(s.Namespace, "default"), Join: s.Join, Outside: true, Closed: true}
 	for _, n := range s.Networks {
 		c.Networks = append(c.Networks, ipam.ProjectNetwork(n))
 	}

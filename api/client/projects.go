@@ -8,7 +8,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
-	"stellar.io/stellar/ipam"
 )
 
 // UpProject creates the networks of a compose project, or adds this node to them if they exist; see server.Projects.
@@ -37,7 +36,7 @@ func (c *Client) DownProject(ctx context.Context, name string, networks ...strin
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		return api.ProjectDown{}, tooOld("compose projects")
 	}
-	return api.ProjectDown{Left: m.GetLeft(), Kept: m.GetKept(), DockerAllowFrom: ipam.AllowFrom(m.GetDockerAllowFrom())}, c.fail(ctx, err)
+	return api.ProjectDown{Left: m.GetLeft(), Kept: m.GetKept()}, c.fail(ctx, err)
 }
 
 // Placements returns the compose services that are assigned to each node. The list is empty if the agent is too old to

@@ -75,7 +75,7 @@ func (h networksHandler) DownProject(ctx context.Context, m *stellarv1.NetworksD
 	if err == nil && len(down.Left) > 0 {
 		h.audit(ctx, "project networks left on request", "project", m.GetName(), "networks", down.Left)
 	}
-	return &stellarv1.NetworksDownProjectResponse{Left: down.Left, Kept: down.Kept, DockerAllowFrom: string(down.DockerAllowFrom)}, rpc.Error(err)
+	return &stellarv1.NetworksDownProjectResponse{Left: down.Left, Kept: down.Kept}, rpc.Error(err)
 }
 
 // Placements is an optional interface of Networks that records which compose services are assigned to each node.

@@ -137,7 +137,7 @@ func (a *app) agentCommand() *cobra.Command {
 	}
 	c.add(cmd, "data-dir", "containerd-address", "node-name", "listen", "advertise", "metrics-listen", "run-dir", "mode")
 	cmd.Flags().BoolVar(&c.init, "init", false, "create a cluster if the data directory is empty")
-	addAllowFromFlag(cmd, &c.allowFrom, "with --init: "+allowFromUsage+" (default private)")
+	addAllowFromFlag(cmd, &c.allowFrom, "with --init: "+allowFromUsage+" (default none)")
 	cmd.Flags().BoolVar(&c.router, "router", false, "run as a router between nodes, without containers")
 	cmd.AddCommand(a.agentCleanupCommand(), a.agentConfigCommand(), a.agentLogLevelCommand(), a.agentResetCommand(), a.agentSameMachineCommand())
 	return a.attach(cmd, noTimeout, c.runRecordingEnd)

@@ -37,7 +37,7 @@ func (a *app) clusterInitCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&networkText, "network", "172.16.0.0/12", "IP range for all containers, or auto for a /12 that this host does not use")
 	f.IntVar(&subnetPrefix, "subnet-prefix", 22, "prefix length of each node's subnet")
-	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+" (default private)")
+	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+" (default none)")
 	f.BoolVar(&ipv6, "ipv6", false, "give containers IPv6 addresses too")
 	f.StringVar(&ipv6Prefix, "ipv6-prefix", "", "with --ipv6: a unique local prefix, such as fd12:3456:789a::/96 (default random)")
 	return a.callAt(stageSocket, cmd, waitTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {

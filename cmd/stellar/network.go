@@ -47,7 +47,7 @@ func (a *app) networkCreateCommand() *cobra.Command {
 	f.BoolVar(&spec.Discovery, "discovery", false, discoveryUsage)
 	f.StringVar(&exit, "exit", "", exitFlagUsage)
 	f.StringSliceVar(&spec.Namespaces, "allow-namespace", nil, "containerd namespaces that may use the network, or \"*\" for all (default: default, and Docker's moby)")
-	addAllowFromFlag(cmd, &spec.AllowFrom, allowFromUsage+" (default private; none with --internal, and with --docker unless the cluster has a router)")
+	addAllowFromFlag(cmd, &spec.AllowFrom, allowFromUsage+" (default none)")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		spec.Name = args[0]
 		if !spec.Docker { // With --docker, Docker's network would not get the name that the user has typed.

@@ -100,8 +100,9 @@ func (c *routeExport) run(ctx context.Context, cl *client.Client, _ []string, st
 	for _, router := range e.routers {
 		fmt.Fprintf(stderr, "Some nodes use the router %s. If that is not this node's router, add --via %[1]s=NEXTHOP.\n", router)
 	}
-	fmt.Fprintln(stderr, "New networks accept connections from private addresses only, internal networks from none.\n"+
-		"A LAN with public addresses needs: stellar network set NAME --allow-from PREFIX")
+	fmt.Fprintln(stderr, "Other machines of your LANs reach no container of a network with --allow-from none, the default.\n"+
+		"To open a network to private addresses, or to the prefixes that you list in place of private:\n"+
+		"  stellar network set default --allow-from private")
 	return nil
 }
 

@@ -293,7 +293,7 @@ func subnetsOf(s *ipam.State) (out []netip.Prefix) {
 // sourcesOf returns the allowed sources of the networks in which a node has a subnet.
 func sourcesOf(s *ipam.State, id ipam.NodeID) (out []check.NetworkSources) {
 	for sub := range s.SubnetsOf(id) {
-		out = append(out, check.NetworkSources{Name: sub.Network, AllowFrom: s.AllowFrom(sub.Network), Internal: s.Access(sub.Network).Internal})
+		out = append(out, check.NetworkSources{Name: sub.Network, AllowFrom: s.AllowFrom(sub.Network)})
 	}
 	return out
 }

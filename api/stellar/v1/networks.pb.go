@@ -737,7 +737,7 @@ type NetworksUpProjectRequest struct {
 	// Take part in a project that runs on another node.
 	Join     bool              `protobuf:"varint,3,opt,name=join,proto3" json:"join,omitempty"`
 	Networks []*ProjectNetwork `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"`
-	// Docker runs the project's containers on this node, which changes the default allow_from of new networks.
+	// Docker runs the project's containers on this node. Without it, an agent below level 9 opens new networks to private addresses.
 	Docker        bool `protobuf:"varint,5,opt,name=docker,proto3" json:"docker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -999,11 +999,9 @@ type NetworksDownProjectResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Left  []string               `protobuf:"bytes,1,rep,name=left,proto3" json:"left,omitempty"`
 	// Networks in which this node still has containers.
-	Kept []string `protobuf:"bytes,2,rep,name=kept,proto3" json:"kept,omitempty"`
-	// The default allow_from of a new, non-internal network of a project that Docker runs. Empty from an agent that is too old.
-	DockerAllowFrom string `protobuf:"bytes,3,opt,name=docker_allow_from,json=dockerAllowFrom,proto3" json:"docker_allow_from,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	Kept          []string `protobuf:"bytes,2,rep,name=kept,proto3" json:"kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NetworksDownProjectResponse) Reset() {
@@ -1048,13 +1046,6 @@ func (x *NetworksDownProjectResponse) GetKept() []string {
 		return x.Kept
 	}
 	return nil
-}
-
-func (x *NetworksDownProjectResponse) GetDockerAllowFrom() string {
-	if x != nil {
-		return x.DockerAllowFrom
-	}
-	return ""
 }
 
 type NetworksListPlacementsRequest struct {
@@ -3230,11 +3221,10 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x1dNetworksCheckProjectsResponse\"L\n" +
 	"\x1aNetworksDownProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
-	"\bnetworks\x18\x02 \x03(\tR\bnetworks\"q\n" +
+	"\bnetworks\x18\x02 \x03(\tR\bnetworks\"K\n" +
 	"\x1bNetworksDownProjectResponse\x12\x12\n" +
 	"\x04left\x18\x01 \x03(\tR\x04left\x12\x12\n" +
-	"\x04kept\x18\x02 \x03(\tR\x04kept\x12*\n" +
-	"\x11docker_allow_from\x18\x03 \x01(\tR\x0fdockerAllowFrom\"\x1f\n" +
+	"\x04kept\x18\x02 \x03(\tR\x04keptJ\x04\b\x03\x10\x04\"\x1f\n" +
 	"\x1dNetworksListPlacementsRequest\"W\n" +
 	"\x1eNetworksListPlacementsResponse\x125\n" +
 	"\n" +

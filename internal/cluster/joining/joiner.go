@@ -93,7 +93,7 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	}
 	id := membership.RandomID()
 	env := ipam.Envelope{Commands: []ipam.Command{
-		ipam.InitCluster{ClusterID: id, Network: ipam.DefaultNetwork, Prefix: s.Network, SubnetBits: s.SubnetPrefix, AllowFrom: initialAllowFrom(s.AllowFrom)},
+		ipam.InitCluster{ClusterID: id, Network: ipam.DefaultNetwork, Prefix: s.Network, SubnetBits: s.SubnetPrefix, AllowFrom: cmp.Or(s.AllowFrom, ipam.AllowNone)},
 	}}
 	if s.IPv6 || s.IPv6Prefix.IsValid() {
 		env.Commands = append(env.Commands, ipam.SetIPv6{On: &s.IPv6, Prefix: cmp.Or(s.IPv6Prefix, ula.Random().Prefix())})
@@ -130,18 +130,6 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	j.log.Info("cluster made", "cluster", id, "network", s.Network, "subnet_prefix", s.SubnetPrefix)
 	close(j.self.Initialized)
 	return nil
-}
-
-// initialAllowFrom returns the allow-from value that a new cluster stores. AllowAny is stored as the empty value, so
-// that nodes running an earlier release can still join.
-func initialAllowFrom(requested ipam.AllowFrom) ipam.AllowFrom {
-	switch requested {
-	case "":
-		return ipam.DefaultAllowFrom(false)
-	case ipam.AllowAny:
-		return ""
-	}
-	return requested
 }
 
 // reserveHostRanges returns commands that reserve the ranges used by this host, so that they are not allocated to

@@ -60,8 +60,14 @@ func (j *Joiner) joinAsRouter(ctx context.Context, token pki.Token, s api.JoinSp
 	if !j.self.HasCluster() {
 		close(j.self.Initialized)
 	}
-	return j.joined(answer, s.Address), nil
+	joined := j.joined(answer, s.Address)
+	joined.Warnings = append(joined.Warnings, closedToLANsWarning)
+	return joined, nil
 }
+
+// closedToLANsWarning tells the operator of a new router that routes alone do not open a network.
+const closedToLANsWarning = "other machines of your LANs reach no container of a network with --allow-from none, the default; " +
+	"to open a network to private addresses, on a control node: stellar network set default --allow-from private"
 
 // admitRouter registers a router and signs its certificate. It must be called on the leader.
 func (a *Admitter) admitRouter(ctx context.Context, r peerapi.JoinRequest, key [32]byte, now time.Time) (answer peerapi.JoinAnswer, err error) {

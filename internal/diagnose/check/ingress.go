@@ -13,11 +13,10 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// NetworkSources holds a network's --allow-from and --internal settings.
+// NetworkSources holds a network's --allow-from setting.
 type NetworkSources struct {
 	Name      string
 	AllowFrom ipam.AllowFrom
-	Internal  bool
 }
 
 // maxOpenNetworks is the maximum number of warnings about networks that accept any source.
@@ -57,16 +56,13 @@ func (j *judgement) ingress() {
 	}
 	open := slices.DeleteFunc(slices.Clone(j.f.Sources), func(n NetworkSources) bool { return n.AllowFrom != ipam.AllowAny })
 	for i, n := range open[:min(len(open), maxOpenNetworks)] {
-		limit, more := ipam.AllowPrivate, ""
-		if n.Internal {
-			limit = ipam.AllowNone
-		}
+		more := ""
 		if i == maxOpenNetworks-1 && len(open) > maxOpenNetworks {
 			more = fmt.Sprintf("; so do %d more networks", len(open)-maxOpenNetworks)
 		}
 		j.warn(cause.AllowFrom, n.Name,
 			fmt.Sprintf("a neighbour of the public address %s can reach every port of the containers of network %s, which accepts any source%s", public, n.Name, more),
-			fmt.Sprintf("stellar network set %s --allow-from %s", n.Name, limit))
+			fmt.Sprintf("stellar network set %s --allow-from %s", n.Name, ipam.AllowNone))
 	}
 }
 

@@ -43,10 +43,6 @@ type Cluster struct {
 	before  project.Project     // the project's state before Select changed it
 	change  api.PlacementChange // the update to this machine's list of services; computed by Select, saved by Record
 	pending consent             // set by Select, cleared by Approve
-	// dockerAllowFrom is the --allow-from value that a Docker project's new networks get by default. Down needs it to
-	// warn when a custom value is lost with a deleted network. The agent reports the default in its response to
-	// DownProject, so the field is empty until Leave has made that call.
-	dockerAllowFrom ipam.AllowFrom
 }
 
 // Create creates or joins the given networks on this node. It returns the names of the newly added networks, keyed by
@@ -261,19 +257,11 @@ func (c *Cluster) endedSettings(before, after []api.Network, grants []api.Networ
 		if gone(n.Name) && n.Discovery {
 			list = append(list, fmt.Sprintf("discovery has ended with the network %s; after the next `up`, type `stellar network set %[1]s --discovery`", n.Name))
 		}
-		if gone(n.Name) && n.AllowFrom != c.defaultAllowFrom(n) {
+		if gone(n.Name) && n.AllowFrom != ipam.AllowNone {
 			list = append(list, fmt.Sprintf("the allowed sources of %s have ended with the network; after the next `up`, type `stellar network set %[1]s --allow-from %s`", n.Name, n.AllowFrom))
 		}
 	}
 	return list
-}
-
-// defaultAllowFrom returns the --allow-from value that the network gets when `up` recreates it.
-func (c *Cluster) defaultAllowFrom(n api.Network) ipam.AllowFrom {
-	if c.Namespace == dockerstate.Namespace && !n.Internal {
-		return cmp.Or(c.dockerAllowFrom, ipam.AllowPrivate)
-	}
-	return ipam.DefaultAllowFrom(n.Internal)
 }
 
 // leaveAll takes this node out of the project's networks. That includes networks borrowed from other projects. It
@@ -318,7 +306,6 @@ func (c *Cluster) Leave(ctx context.Context, cl *client.Client, project string, 
 	listed := false
 	for deadline := time.Now().Add(engine.CallTimeout); ; {
 		result, err := cl.DownProject(ctx, project, networks...)
-		c.dockerAllowFrom = result.DockerAllowFrom
 		if err != nil || len(result.Kept) == 0 || time.Now().After(deadline) {
 			return result.Kept, err
 		}

@@ -11,17 +11,15 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// dockerAllowFrom returns the default --allow-from value for a new network that Docker uses. That is normally "none",
-// because Docker hides unpublished ports from the LAN. It is "private" if the cluster has an infrastructure router, whose
-// purpose is to let the LAN reach containers.
-func dockerAllowFrom(s *ipam.State) ipam.AllowFrom {
+// hasRouter reports whether the cluster has an infrastructure router, whose purpose may be to let the LAN reach containers.
+func hasRouter(s *ipam.State) bool {
 	for n := range s.Nodes() {
 		router, _ := s.RouterOf(n.ID)
 		if !n.Removed && (n.Role == ipam.RoleRouter || router.IsValid()) {
-			return ipam.AllowPrivate
+			return true
 		}
 	}
-	return ipam.AllowNone
+	return false
 }
 
 // proposeUpProject submits c to Raft, to create or join a compose project's networks.
@@ -61,11 +59,10 @@ func openToLANNotice(network string) string {
 		network, setCommand(network, ipam.AllowNone))
 }
 
-// OpenToLAN returns a note for each Docker network that is more open than the default. That is the case if the network
-// admits all private addresses while the default is "none". The caller passes the names of the networks that have Docker
-// containers on this node.
+// OpenToLAN returns a note for each Docker network that admits all private addresses, unless the cluster has an
+// infrastructure router. The caller passes the names of the networks that have Docker containers on this node.
 func OpenToLAN(s *ipam.State, names []string) (notes []string) {
-	if dockerAllowFrom(s) != ipam.AllowNone {
+	if hasRouter(s) {
 		return nil
 	}
 	plan := PlanOf(s, "")
@@ -94,7 +91,7 @@ func (n Network) exposureNotice() string {
 		n.Name, cmp.Or(n.AllowFrom, ipam.AllowAny), setCommand(n.Name, ipam.AllowNone))
 }
 
-// proposeCreate proposes c, and applies the default --allow-from value to a new network that specifies none. If a member is
+// proposeCreate proposes c, and gives a new network --allow-from none unless c names its sources. If a member is
 // too old for that option, it creates an unrestricted network and returns a notice.
 func proposeCreate(ctx context.Context, m Members, c ipam.CreateNetwork) (notice string, err error) {
 	exists := false
@@ -103,14 +100,11 @@ func proposeCreate(ctx context.Context, m Members, c ipam.CreateNetwork) (notice
 		return "", m.Propose(ctx, c)
 	}
 	restricted := c
-	restricted.AllowFrom = ipam.DefaultAllowFrom(c.Internal)
-	if c.Docker && !c.Internal {
-		m.View(func(s *ipam.State) { restricted.AllowFrom = dockerAllowFrom(s) })
-	}
+	restricted.AllowFrom = ipam.AllowNone
 	if err := m.Propose(ctx, restricted); !errors.Is(err, raftstore.ErrOldMember) {
 		return "", err
 	}
-	return oldMemberNotice(c.Name, restricted.AllowFrom), m.Propose(ctx, c)
+	return oldMemberNotice(c.Name), m.Propose(ctx, c)
 }
 
 // proposeSet submits a change of a network's settings to Raft.
@@ -133,18 +127,16 @@ func proposeSet(ctx context.Context, m Members, c ipam.SetNetwork) (notice strin
 			return fmt.Sprintf("An internal network accepts no connections from outside the cluster: --allow-from is now none. To allow them again: %s",
 				setCommand(c.Name, sources)), err
 		}
-		notice = oldMemberNotice(c.Name, ipam.AllowNone)
+		notice = oldMemberNotice(c.Name)
 	case internal && sources != ipam.AllowNone:
 		notice = fmt.Sprintf("--allow-from stays %s. To refuse connections from outside the cluster: %s", sources, setCommand(c.Name, ipam.AllowNone))
-	case !internal && wasInternal && sources == ipam.AllowNone:
-		notice = "--allow-from stays none. To allow connections from private addresses: " + setCommand(c.Name, ipam.AllowPrivate)
 	}
 	return notice, proposeChanges(ctx, m, c)
 }
 
-func oldMemberNotice(network string, wanted ipam.AllowFrom) string {
+func oldMemberNotice(network string) string {
 	return fmt.Sprintf("Network %s accepts connections from any source: a node is too old for --allow-from (`stellar node ls` shows the versions). After the upgrade, run: %s",
-		network, setCommand(network, wanted))
+		network, setCommand(network, ipam.AllowNone))
 }
 
 func setCommand(network string, a ipam.AllowFrom) string {

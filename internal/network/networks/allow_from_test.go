@@ -67,10 +67,10 @@ func TestCreateAllowFrom(t *testing.T) {
 		in, want ipam.AllowFrom
 		notice   string
 	}{
-		{"default", 3, false, "", ipam.AllowPrivate, ""},
+		{"default", 3, false, "", ipam.AllowNone, ""},
 		{"internal", 3, true, "", ipam.AllowNone, ""},
 		{"named", 3, true, ipam.AllowAny, ipam.AllowAny, ""},
-		{"old member", 2, false, "", ipam.AllowAny, "stellar network set staging --allow-from private"},
+		{"old member", 2, false, "", ipam.AllowAny, "stellar network set staging --allow-from none"},
 		{"old member, internal", 2, true, "", ipam.AllowAny, "stellar network set staging --allow-from none"},
 	} {
 		m := newLevelMembers(t, tt.level)
@@ -104,7 +104,7 @@ func TestSetInternalAllowFrom(t *testing.T) {
 		{"becomes internal with sources", 3, false, true, ipam.AllowAny, ipam.AllowPrivate, ipam.AllowPrivate, ""},
 		{"becomes internal with an old member", 2, false, true, "", "", ipam.AllowAny, "staging --allow-from none"},
 		{"stays internal", 3, true, true, ipam.AllowPrivate, "", ipam.AllowPrivate, "staging --allow-from none"},
-		{"stops being internal", 3, true, false, ipam.AllowNone, "", ipam.AllowNone, "staging --allow-from private"},
+		{"stops being internal", 3, true, false, ipam.AllowNone, "", ipam.AllowNone, ""},
 		{"was never internal", 3, false, false, ipam.AllowNone, "", ipam.AllowNone, ""},
 	} {
 		m := newLevelMembers(t, tt.level)
@@ -119,46 +119,49 @@ func TestSetInternalAllowFrom(t *testing.T) {
 	}
 }
 
-// TestDockerAllowFrom: new networks for Docker are closed unless the cluster has a router, and existing networks keep their sources.
-func TestDockerAllowFrom(t *testing.T) {
+// TestProjectAllowFrom checks that a project's new networks are closed with either engine, also behind a router, and that
+// existing networks keep their sources.
+func TestProjectAllowFrom(t *testing.T) {
 	t.Parallel()
 	c := &cluster{t: t, state: state(t)}
 	m, stop := c.start(t.TempDir())
 	defer stop()
 	backend := c.backend(m)
-	up := func(docker bool, network string, want ipam.AllowFrom) {
+	up := func(docker bool, network string) {
 		t.Helper()
-		spec := shop(api.ProjectNetwork{Name: "of-nerdctl"}, api.ProjectNetwork{Name: network})
+		spec := shop(api.ProjectNetwork{Name: "opened"}, api.ProjectNetwork{Name: network})
 		spec.Docker = docker
-		if !docker {
-			spec.Networks = spec.Networks[:1]
-		}
 		if _, err := backend.UpProject(t.Context(), spec); err != nil {
 			t.Fatal(err)
 		}
 		c.View(func(s *ipam.State) {
-			if got := s.AllowFrom(network); got != want || s.AllowFrom("of-nerdctl") != ipam.AllowPrivate {
-				t.Errorf("%s accepts %s, want %s; the first network accepts %s", network, got, want, s.AllowFrom("of-nerdctl"))
+			if got := s.AllowFrom(network); got != ipam.AllowNone {
+				t.Errorf("%s accepts %s, want none", network, got)
 			}
 		})
 	}
+	propose := func(command ipam.Command) {
+		t.Helper()
+		if err := c.Propose(t.Context(), command); err != nil {
+			t.Fatal(err)
+		}
+	}
 	notes := func() (notes []string) {
 		c.View(func(s *ipam.State) {
-			notes = OpenToLAN(s, []string{ipam.DefaultNetwork, "of-nerdctl", "of-docker", "of-nerdctl"})
+			notes = OpenToLAN(s, []string{ipam.DefaultNetwork, "opened", "of-docker", "opened"})
 		})
 		return notes
 	}
-	up(false, "of-nerdctl", ipam.AllowPrivate)
-	up(true, "of-docker", ipam.AllowNone)
-	wantNotice(t, "without a router", strings.Join(notes(), "\n"), "stellar network set of-nerdctl --allow-from none")
+	up(false, "of-nerdctl")
+	propose(ipam.SetNetwork{Name: "opened", AllowFrom: ipam.AllowPrivate})
+	up(true, "of-docker")
+	wantNotice(t, "without a router", strings.Join(notes(), "\n"), "stellar network set opened --allow-from none")
 	if got := notes(); len(got) != 1 {
 		t.Errorf("got the notes %q, want one", got)
 	}
 
-	if err := c.Propose(t.Context(), ipam.Set{Key: ipam.SettingRouter + string(node), Value: "192.0.2.254"}); err != nil {
-		t.Fatal(err)
-	}
-	up(true, "behind-router", ipam.AllowPrivate)
+	propose(ipam.Set{Key: ipam.SettingRouter + string(node), Value: "192.0.2.254"})
+	up(true, "behind-router")
 	wantNotice(t, "with a router", strings.Join(notes(), "\n"), "")
 }
 

@@ -79,7 +79,7 @@ func disconnectNotices(s *ipam.State, o api.DockerConnectionOutcome) []string {
 	if d.Discovery {
 		settings = append(settings, "--discovery")
 	}
-	if d.AllowFrom != ipam.AllowNone && d.AllowFrom != dockerAllowFrom(s) {
+	if d.AllowFrom != ipam.AllowNone {
 		settings = append(settings, "--allow-from "+string(d.AllowFrom))
 	}
 	for _, g := range d.Grants {

@@ -68,8 +68,8 @@ func (m *Manager) Checks() (checks []api.Check) {
 	}
 	if len(reclaimed) > 0 {
 		checks = append(checks, api.Check{Name: checkReclaimed, State: api.Warn, Reason: fmt.Sprintf(
-			"these networks were missing from the backup and were recovered from a node, without grants and closed to connections from outside the cluster: %s; restore a newer snapshot, or set each network's access: %s",
-			strings.Join(reclaimed, ", "), setCommand(reclaimed[0], ipam.AllowPrivate))})
+			"these networks were missing from the backup and were recovered from a node, without grants and closed to connections from outside the cluster: %s; restore a newer snapshot, or confirm each network's access: %s",
+			strings.Join(reclaimed, ", "), setCommand(reclaimed[0], ipam.AllowNone))})
 	}
 	return checks
 }

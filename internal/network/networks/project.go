@@ -47,7 +47,7 @@ func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.Proj
 	before := p.Manager.withoutDeparting(p.Manager.latest())
 	up, changed := compareProject(before, c)
 	if len(changed) > 0 {
-		p.View(func(state *ipam.State) { c.Closed = s.Docker && dockerAllowFrom(state) == ipam.AllowNone })
+		c.Closed = true
 		var notices []string
 		if notices, err = p.proposeUp(ctx, c, before, changed); err != nil && ctx.Err() == nil {
 			return api.ProjectUp{}, explainProject(err)
@@ -266,7 +266,6 @@ func (b *Backend) downProject(ctx context.Context, p *Parts, name string, own []
 			return down, err
 		}
 	}
-	p.View(func(s *ipam.State) { down.DockerAllowFrom = dockerAllowFrom(s) })
 	after := p.Manager.latest()
 	for _, n := range own {
 		if after.network(n).joinedFor(name) {

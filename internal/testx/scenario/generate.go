@@ -292,7 +292,7 @@ func (g generator) network(w *World) int {
 
 // service makes c a service of the project, and adds the project's networks that it uses.
 func (g generator) service(w *World, c *Container) {
-	front, back := Network{ProjectName + "-front", false, "private", true}, Network{ProjectName + "-back", true, "none", true}
+	front, back := Network{ProjectName + "-front", false, "none", true}, Network{ProjectName + "-back", true, "none", true}
 	external := c.Networks[0]
 	c.Client, c.Networks = Compose, nil
 	for _, n := range pick(g, []Network{front}, []Network{back}, []Network{front, back}, []Network{back, front}) {

@@ -239,11 +239,6 @@ func (w *World) IsServer(node int) bool { return w.Nodes[node].Server }
 // SameSite reports whether two nodes reach each other without the internet.
 func (w *World) SameSite(a, b int) bool { return w.Nodes[a].Site == w.Nodes[b].Site }
 
-// HasRouter reports whether a member is behind an infrastructure router.
-func (w *World) HasRouter() bool {
-	return len(w.Members(func(node int) bool { return w.Kind(node) == Routed })) > 0
-}
-
 // HasBridges reports whether a node's Docker has its own networks and rules.
 func (w *World) HasBridges(node int) bool { return w.Bridges && w.Nodes[node].Docker }
 
