@@ -76,6 +76,9 @@ func (b *composeBed) says(dir, script string, code int, texts ...string) (output
 // declined returns a script that runs the command on a terminal, and answers its question with no.
 func declined(command string) string { return "echo n | script -qec '" + command + "' /dev/null" }
 
+// manageProxyNet replaces the plain network proxy_net with a managed network.
+const manageProxyNet = "docker compose down && docker network rm proxy_net && stellar network create proxy-net --subnet-prefix 24 --allow-from none && stellar compose up -d"
+
 // exposureBed has Traefik and appsWithLogin on the server, and appForLAN at home.
 type exposureBed struct {
 	*discoveryBed
@@ -86,7 +89,7 @@ type exposureBed struct {
 // socket, a stopped agent and outages. A private page may open only after a command has announced that.
 func TestDiscoveryOpensNothingUnannounced(t *testing.T) {
 	t.Parallel()
-	for state, join := range map[string]string{"connected": "stellar docker connect proxy_net", "managed": "stellar compose up -d"} {
+	for state, join := range map[string]string{"connected": "stellar docker connect proxy_net", "managed": manageProxyNet} {
 		t.Run(state, func(t *testing.T) {
 			t.Parallel()
 			b := newExposureBed(t)

@@ -27,7 +27,9 @@ func newAdoptionBed(t *testing.T, packages string) *adoptionBed {
 // TestDockerAdoption covers the ways in which the first `stellar compose` could harm a running project.
 func TestDockerAdoption(t *testing.T) {
 	t.Parallel()
-	newAdoptionBed(t, debianDocker).doesNoHarm()
+	b := newAdoptionBed(t, debianDocker)
+	b.doesNoHarm()
+	b.runsDeployScript()
 }
 
 func (b *adoptionBed) doesNoHarm() {
@@ -35,8 +37,9 @@ func (b *adoptionBed) doesNoHarm() {
 	b.sudoKeepsMounts()
 	b.sudoWarnsOfNewMount()
 	b.overrideIsHarmless()
-	b.rejectionRestoresOriginal()
 	b.hangupChangesNothing()
+	b.newSettingsNeedConsent()
+	b.keepsDenyRule()
 }
 
 // startTimes returns the name and start time of each running container. Tests compare two results to detect restarts.
@@ -71,11 +74,11 @@ func (b *adoptionBed) downKeepsExternalNetwork() {
 	}
 	before := settings()
 	project := b.project("site", composeServer+"services: {app: {<<: *server, networks: [proxy_net, default]}}\nnetworks: {proxy_net: {external: true}}")
-	wantOutput(b.t, project.try("up", "-d", "--dry-run"), 0, "Network site_default would get new addresses, which restarts no container")
+	wantOutput(b.t, project.try("up", "-d", "--dry-run"), 0, "Network site_default would be created with Stellar's addresses", "proxy_net would be connected in place")
 	for range 2 {
 		project.compose("up", "-d")
-		if !b.isManaged("proxy_net") {
-			b.t.Error("up has not converted the external network")
+		if b.isManaged("proxy_net") || !b.isManaged("site_default") {
+			b.t.Error("up must manage the new network, and only that one")
 		}
 		project.compose("down")
 		if names := b.docker("network", "ls", "--format", "{{.Name}}"); settings() != before || strings.Contains(names, "site_default") {
@@ -153,44 +156,81 @@ func (b *adoptionBed) overrideIsHarmless() {
 	}
 }
 
-// rejectionRestoresOriginal checks that Stellar undoes the conversion of a Docker network if a container then fails to
-// start. To cause this failure, the container publishes a port on the network's gateway address. The conversion changes
-// that address, so Docker can no longer bind the port.
-func (b *adoptionBed) rejectionRestoresOriginal() {
-	const file = composeServer + "services: {app: {<<: *server}}"
-	project := b.project("refused", file)
-	project.plain("create")
-	gateway := func() string {
-		return b.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Gateway}}", "refused_default")
-	}
-	original := gateway()
-	project.write("compose.yaml", strings.Replace(file, "{<<: *server}", `{<<: *server, ports: ["`+original+`:8080:80"]}`, 1))
-	project.plain("up", "-d")
-	project.write("compose.yaml", file) // With the address in the file, up would not attempt the conversion.
-	wantOutput(b.t, project.try("up", "-d", "--no-recreate"), 0, "is connected in place, because Docker cannot start refused-app-1")
-	b.docker("exec", "refused-app-1", "true")
-	if gateway() != original {
-		b.t.Fatalf("the gateway is %s, want %s", gateway(), original)
-	}
-	project.plain("up", "-d")
-	wantOutput(b.t, project.with(nil, binary, "docker", "disconnect", "--yes", "refused_default"), 0)
+// newSettingsNeedConsent changes the settings of a managed network, which is the only reason for `up` to replace a network.
+func (b *adoptionBed) newSettingsNeedConsent() {
+	const file = composeServer + "services: {app: {<<: *server}}\n"
+	project := b.project("changed", file)
 	project.compose("up", "-d")
-	if !b.isManaged("refused_default") {
-		b.t.Error("up does not try again after the disconnection")
+	before := b.startTimes()
+	project.write("compose.yaml", file+`networks: {default: {labels: {stellar.io/second-interface: "true"}}}`)
+	wantOutput(b.t, project.unattended("stellar compose up -d"), 2, "Really restart changed-app-1?")
+	if b.startTimes() != before || !b.isManaged("changed_default") {
+		b.t.Fatal("a refused up has changed the project")
+	}
+	wantOutput(b.t, project.typed("stellar compose up -d"), 0, "is connected in place, because it has the label")
+	b.docker("exec", "changed-app-1", "ip", "link", "show", "stellar0")
+
+	project.write("compose.yaml", file)
+	wantOutput(b.t, project.typed("docker compose down; stellar docker disconnect changed_default; stellar compose up -d"), 0)
+	if !b.isManaged("changed_default") {
+		b.t.Error("the manual's commands do not turn a connected network into a managed network")
+	}
+}
+
+// keepsDenyRule keeps a project away from a device with a rule for Docker's addresses. The rule must hold after the first
+// `stellar compose up`, for a running project, for a project that was down, and for a new project.
+func (b *adoptionBed) keepsDenyRule() {
+	const file, device = composeServer + "services: {app: {<<: *server}}", "192.0.2.254"
+	reachesDevice := func(project string) bool {
+		_, err := b.daemon.do("exec", project+"-app-1", "ping", "-c1", "-W1", device)
+		return err == nil
+	}
+	for _, c := range []struct {
+		project, before string
+		deniesPool      bool
+	}{
+		{project: "running", before: "true"},
+		{project: "down", before: "docker compose down"},
+		{project: "new", before: "docker compose down", deniesPool: true},
+	} {
+		name := "guest-" + c.project
+		project := b.project(name, file)
+		project.plain("up", "-d")
+		if !reachesDevice(name) {
+			b.t.Fatalf("%s does not reach the device without the rule", name)
+		}
+		source := b.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Subnet}}", name+"_default")
+		if c.deniesPool {
+			source = "172.16.0.0/12"
+		}
+		rule := "DOCKER-USER -s " + source + " -d " + device + " -j DROP"
+		wantOutput(b.t, project.unattended("iptables -I "+rule+"; "+c.before), 0)
+		started := b.startTimes()
+		wantOutput(b.t, project.unattended("stellar compose up -d"), 0, "is connected in place")
+		b.docker("exec", name+"-app-1", "ip", "link", "show", "stellar0")
+		if c.project == "running" && b.startTimes() != started {
+			b.t.Error("up has restarted a container")
+		}
+		// Docker 26 does not give a project its former subnet again, so it escapes such a rule without Stellar too.
+		subnet := b.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Subnet}}", name+"_default")
+		ruleApplies := c.deniesPool || subnet == source
+		if b.isManaged(name+"_default") || ruleApplies && reachesDevice(name) {
+			b.t.Errorf("%s has escaped the rule %s", name, rule)
+		}
+		wantOutput(b.t, project.unattended("iptables -D "+rule), 0)
 	}
 }
 
 // hangupChangesNothing closes the output of `up -d` and sends SIGHUP, as a dropped SSH connection does. The command must still complete.
 func (b *adoptionBed) hangupChangesNothing() {
-	project := b.project("hangup", composeServer+"services: {old: {<<: *server}, new: {<<: *server}}")
-	project.plain("up", "-d", "old")
+	project := b.project("hangup", composeServer+"services: {db: {<<: *server}, app: {<<: *server}}")
 	cmd := project.composeCommand("up", "-d")
 	output, err := cmd.StderrPipe()
-	converting, hungUp := make(chan struct{}), make(chan struct{})
+	creating, hungUp := make(chan struct{}), make(chan struct{})
 	b.proxy.intercept.Store(new(func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
-		if strings.HasSuffix(r.URL.Path, "/stop") {
+		if strings.HasSuffix(r.URL.Path, "/networks/create") {
 			b.proxy.intercept.Store(nil)
-			close(converting)
+			close(creating)
 			<-hungUp
 		}
 		forward.ServeHTTP(w, r)
@@ -202,13 +242,13 @@ func (b *adoptionBed) hangupChangesNothing() {
 	go func() { ended <- cmd.Wait() }()
 	select {
 	case err := <-ended:
-		b.t.Fatalf("up has ended without a conversion: %v", err)
-	case <-converting:
+		b.t.Fatalf("up has ended without creating a network: %v", err)
+	case <-creating:
 	}
 	err = errors.Join(output.Close(), cmd.Process.Signal(syscall.SIGHUP))
 	close(hungUp)
 	if err := errors.Join(err, <-ended); err != nil {
 		b.t.Fatal(err)
 	}
-	b.docker("exec", "hangup-new-1", "ping", "-c1", "old")
+	b.docker("exec", "hangup-app-1", "ping", "-c1", "db")
 }

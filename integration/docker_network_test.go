@@ -225,7 +225,7 @@ func (p *dockerPair) isClosed(when string, web, db []string) {
 	}
 }
 
-// TestDockerProjectMoves: a project of release 6624efa2 moves machine by machine, and back.
+// TestDockerProjectMoves: a project of release 6624efa2 moves machine by machine from labels to connected networks.
 func TestDockerProjectMoves(t *testing.T) {
 	t.Parallel()
 	old := level3Release.build(t)
@@ -262,15 +262,10 @@ func TestDockerProjectMoves(t *testing.T) {
 	upgrade(p.server)
 	works("the server's upgrade", 2, 4)
 	atServer.compose("up", "-d")
-	works("the server's move", 1, 4)
+	works("the server's move", 2, 4)
 	upgrade(p.home)
-	if r := atHome.compose("up", "-d"); !strings.Contains(r.stderr, "in place of 172.") {
-		t.Errorf("up does not say that the addresses have changed: %v", r)
+	if r := atHome.compose("up", "-d"); !strings.Contains(r.stderr, "is connected in place") {
+		t.Errorf("up does not connect the networks: %v", r)
 	}
-	works("both moves", 1, 2)
-
-	const back = `labels: {stellar.io/second-interface: "true"}`
-	atServer.write("compose.yaml", strings.Replace(vaultProject, "{front: {}, back: {internal: true}}", "{front: {"+back+"}, back: {internal: true, "+back+"}}", 1))
-	atServer.compose("up", "-d")
-	works("the way back", 2, 2)
+	works("both moves", 2, 4)
 }

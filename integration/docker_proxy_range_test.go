@@ -54,11 +54,9 @@ func keepDockerRange(t *testing.T, network string) {
 	server.serveOnHost("7070")
 	p.ufw.sh("ufw allow from 172.16.0.0/12 to any port 7070")
 
-	wantOutput(t, edge.try("up", "-d", "--dry-run"), 0, "would be connected in place", "variable TRUSTED of the container wiki-wiki-1")
-	wiki.plain("stop") // Another project's running container prevents the conversion.
 	prediction := edge.compose("up", "-d", "--dry-run")
 	t.Log(prediction)
-	wantOutput(t, prediction, 0, "variable TRUSTED of the service edge")
+	wantOutput(t, prediction, 0, "would be connected in place", "variable TRUSTED of the service edge")
 	bare := server.project("bare", oneService)
 	wantOutput(t, bare.try("up", "-d", "--dry-run"), 0, "`ufw allow from 172.16.0.0/12 to any port 7070`")
 	offer := regexp.MustCompile(`stellar (network create .*)`).FindStringSubmatch(prediction.stderr)
@@ -67,11 +65,10 @@ func keepDockerRange(t *testing.T, network string) {
 	}
 	server.cli(strings.Fields(offer[1])...)
 	for _, project := range []*composeDir{edge, cloud} {
-		if r := project.compose("up", "-d"); strings.Contains(r.stderr, "but not the") || strings.Contains(r.stderr, "connected in place") {
-			t.Errorf("up still warns, or does not convert: %v", r)
+		if r := project.compose("up", "-d"); strings.Contains(r.stderr, "but not the") {
+			t.Errorf("up still warns: %v", r)
 		}
 	}
-	wiki.plain("start")
 
 	works := func() {
 		t.Helper()

@@ -51,21 +51,16 @@ func TestDockerAdoptionWithNewDocker(t *testing.T) {
 	}
 }
 
-// TestDockerRevertObstacles checks that the conversion of a Docker network to Stellar survives a power failure. It then
-// runs `stellar docker revert` against two obstacles:
-//   - Another network has taken the original subnet.
-//   - Some containers cannot be restarted.
+// TestDockerRevertObstacles checks that `stellar docker revert` survives a power failure. It then runs the command against
+// containers that cannot be restarted.
 func TestDockerRevertObstacles(t *testing.T) {
 	t.Parallel()
 	b := newAdoptionBed(t, debianDocker)
-	b.docker("network", "create", "shared_net")
-	subnet := b.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Subnet}}", "shared_net")
-	project := b.project("shop", strings.Replace(killedProject, "%s", `"no"`, 1))
-	project.plain("up", "-d")
-	b.powerFailsDuring(project)
-	b.awaitConversion(true)
+	project := b.newKilledProject(`"no"`)
+	project.compose("up", "-d")
+	b.powerFailsDuringRevert()
+	b.awaitConversion(false)
 
-	b.docker("network", "create", "--subnet", subnet, "squatter")
 	b.project("licensed", composeServer+`services: {app: {<<: *server, networks: {default: {mac_address: "02:11:22:33:44:55"}}}}`).compose("up", "-d")
 	broken := b.project("broken", composeServer+`services: {app: {<<: *server, volumes: [{type: bind, source: ./file, target: /file}]}}`)
 	broken.write("file", "")
@@ -73,7 +68,7 @@ func TestDockerRevertObstacles(t *testing.T) {
 	if err := os.Remove(filepath.Join(broken.path, "file")); err != nil {
 		t.Fatal(err)
 	}
-	wantOutput(t, project.with(nil, binary, "docker", "revert"), 7, "its original subnet "+subnet+" is taken",
+	wantOutput(t, project.with(nil, binary, "docker", "revert"), 7,
 		"licensed_default keeps Stellar's addresses, because the container licensed-app-1 has a fixed MAC address", "`docker start broken-app-1`")
 	if err := b.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -101,24 +96,22 @@ func TestDockerRevertObstacles(t *testing.T) {
 }
 
 // TestDockerCreatesNoNetwork flushes Docker's firewall rules, as reloading a host firewall can do. In that state Docker
-// can remove networks but cannot create them. The conversion must ask the user to restart dockerd, and wait for the
+// can remove networks but cannot create them. A revert must ask the user to restart dockerd, and wait for the
 // restart.
 func TestDockerCreatesNoNetwork(t *testing.T) {
 	t.Parallel()
 	b := newAdoptionBed(t, debianDocker)
-	b.docker("network", "create", "shared_net")
-	project := b.project("shop", strings.Replace(killedProject, "%s", `"no"`, 1))
-	project.plain("up", "-d")
+	b.newKilledProject(`"no"`).compose("up", "-d")
 	b.host.Run(t, "sh", "-ec", "for table in filter nat; do iptables -t $table -F; iptables -t $table -X; done")
 	b.awaitDockerRules(false)
-	cmd := project.composeCommand("up", "-d")
+	cmd := b.command("/", binary, "docker", "revert", "--yes")
 	output, err := cmd.StderrPipe()
 	if err := errors.Join(err, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
 	for lines := bufio.NewScanner(output); !strings.Contains(lines.Text(), hint.Restart("docker").Format(hint.AnyUser(), "`")); t.Log(lines.Text()) {
 		if !lines.Scan() {
-			t.Fatal("up has ended without the hint")
+			t.Fatal("revert has ended without the hint")
 		}
 	}
 	// Kill the CLI, so that the agent must restore the network alone. The errors of Kill and Wait say only how the CLI
@@ -126,7 +119,7 @@ func TestDockerCreatesNoNetwork(t *testing.T) {
 	_, _ = cmd.Process.Kill(), cmd.Wait()
 	b.daemon.stop(syscall.SIGTERM)
 	b.daemon.start(b.node)
-	b.awaitConversion(false)
+	b.awaitConversion(true)
 	b.awaitDockerRules(true)
 
 	b.daemon.stop(syscall.SIGTERM)
@@ -149,15 +142,15 @@ func (b *adoptionBed) awaitDockerRules(content bool) {
 	})
 }
 
-// powerFailsDuring runs `stellar compose up`, which converts the project's Docker network to Stellar. As soon as the
-// conversion has stopped a container, powerFailsDuring cuts the machine's power. It then boots the machine again.
-func (b *adoptionBed) powerFailsDuring(project *composeDir) {
+// powerFailsDuringRevert runs `stellar docker revert`. As soon as the agent has stopped a container, it cuts the machine's
+// power. It then boots the machine again.
+func (b *adoptionBed) powerFailsDuringRevert() {
 	release, ended := make(chan struct{}), make(chan composeResult, 1)
-	held, cmd := b.proxy.holdAt(2, true, release), project.composeCommand("up", "-d")
+	held, cmd := b.proxy.holdAt(2, true, release), b.command("/", binary, "docker", "revert", "--yes")
 	go func() { ended <- b.output(cmd) }()
 	select {
 	case r := <-ended:
-		b.t.Fatalf("up has ended without a conversion: %v", r)
+		b.t.Fatalf("revert has ended without a change: %v", r)
 	case <-held:
 	}
 	if out := b.checkOutput(); !strings.Contains(out, "changing the addresses of Docker's networks (shared_net)") {
@@ -169,19 +162,23 @@ func (b *adoptionBed) powerFailsDuring(project *composeDir) {
 	b.powerOn(false)
 }
 
-// TestDockerUpgradeAndRevert checks that upgrading two agents from release 690196b6 restarts no container. It then runs
+// TestDockerUpgradeAndRevert checks that upgrading two agents from release 28fd888c restarts no container. It then runs
 // `stellar docker revert` in two situations:
 //   - on the home machine, while the Raft leader is down;
 //   - on the server, after `stellar agent reset`.
 func TestDockerUpgradeAndRevert(t *testing.T) {
 	t.Parallel()
-	old := release{"690196b6", 4}.build(t)
+	old := convertingRelease.build(t)
 	p := newDockerPair(t, old)
 	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
 	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)
 	atServer.plain("up", "-d", "web", "db")
 	wantOutput(t, atServer.with(nil, old, "compose", "up", "-d", "web", "db"), 0)
 	wantOutput(t, atHome.with(nil, old, "compose", "up", "-d", "--join", "app"), 0)
+	blog := p.server.project("blog", composeServer+"services: {app: {<<: *server}}")
+	blog.plain("up", "-d")
+	blogSubnet := p.server.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Subnet}}", "blog_default")
+	wantOutput(t, blog.with(nil, old, "compose", "up", "-d"), 0, "in place of "+blogSubnet)
 	for b, project := range map[*dockerBed]*composeDir{p.server: atServer, p.home: atHome} {
 		before := b.startTimes()
 		if err := b.stopAgent(syscall.SIGTERM); err != nil {
@@ -197,11 +194,10 @@ func TestDockerUpgradeAndRevert(t *testing.T) {
 		}
 	}
 
-	// The old CLI can still convert a network through the new agent, and the agent saves the network's original
-	// settings.
-	blog := p.server.project("blog", composeServer+"services: {app: {<<: *server}}")
-	blog.plain("up", "-d")
-	wantOutput(t, blog.with(nil, old, "compose", "up", "-d"), 0, "in place of 172.")
+	// The old command line cannot convert a network through the new agent.
+	wiki := p.server.project("wiki", composeServer+"services: {app: {<<: *server}}")
+	wiki.plain("up", "-d")
+	wantOutput(t, wiki.with(nil, old, "compose", "up", "-d"), 0, "is connected in place")
 
 	otherDaemon := []string{"DOCKER_HOST=unix://" + p.home.daemon.socket()}
 	for _, args := range [][]string{{"compose", "up", "-d"}, {"docker", "revert"}, {"run", "--rm", testx.BusyboxName, "true"}} {
@@ -220,10 +216,11 @@ func TestDockerUpgradeAndRevert(t *testing.T) {
 	atHome.plain("down")
 	wantOutput(t, p.home.revert(), 0, "Project shop has no container here")
 
+	p.server.docker("network", "create", "--subnet", blogSubnet, "squatter")
 	p.server.killDNS()
 	p.server.host.Run(t, binary, append([]string{"agent", "reset", "--yes", "--data-dir", p.server.dir + "/data", "--run-dir", p.server.dir + "/run"}, p.server.flags...)...)
 	p.server.startAgent()
-	wantOutput(t, p.server.revert(), 0, "blog_default has its original settings", "shop_front has Docker's defaults")
+	wantOutput(t, p.server.revert(), 0, "its original subnet "+blogSubnet+" is taken", "shop_front has its original settings")
 }
 
 // TestDockerRevertOneMachine reverts one machine of a split project. It checks the warnings of `stellar docker revert`

@@ -21,21 +21,16 @@ const (
 	subnetPattern = "networks: {default: {ipam: {config: [{subnet: 172.29.%d.0/24}]}}}\n"
 )
 
-// TestDockerUpConnects covers the projects that `stellar compose up` must not convert.
+// TestDockerUpConnects covers the networks that `stellar compose up` connects, and those that it cannot connect.
 func TestDockerUpConnects(t *testing.T) {
 	t.Parallel()
 	b := newAdoptionBed(t, newDocker)
 	b.refusesHiddenDataRoot()
 	b.connectsOwnSubnet()
 	b.connectsBesideOtherProject()
-	b.connectsAttachedProject()
 	b.dropsOldLabels()
-	b.revertsCopiedMAC()
 	b.failsIfContainerDisappears()
-
-	hooked := b.project("hooked", composeServer+"services: {app: {<<: *server, post_start: [{command: [date]}]}}")
-	hooked.plain("up", "-d")
-	b.upConnects(hooked, "hooked-app-1", "post_start")
+	b.revertsCopiedMAC()
 
 	closed := b.project("closed", oneService+`networks: {default: {driver_opts: {com.docker.network.bridge.enable_icc: "false"}}}`)
 	wantOutput(t, closed.try("up", "-d"), 0, "warning: network closed_default does not reach other machines")
@@ -48,11 +43,11 @@ func TestDockerUpConnects(t *testing.T) {
 	}
 }
 
-// upConnects checks that `up` names the cause, attaches the container, and restarts nothing.
-func (b *adoptionBed) upConnects(project *composeDir, container, cause string) {
+// upConnects checks that `up` attaches the container of an existing network, and restarts nothing.
+func (b *adoptionBed) upConnects(project *composeDir, container string) {
 	b.t.Helper()
 	before := b.startTimes()
-	wantOutput(b.t, project.try("up", "-d"), 0, "is connected in place", cause)
+	wantOutput(b.t, project.try("up", "-d"), 0, "is connected in place, because it already exists")
 	if after := b.startTimes(); after != before {
 		b.t.Errorf("up has restarted a container:\n%s\n%s", before, after)
 	}
@@ -75,7 +70,7 @@ func (b *adoptionBed) refusesHiddenDataRoot() {
 func (b *adoptionBed) connectsOwnSubnet() {
 	project := b.project("mail", oneService+fmt.Sprintf(subnetPattern, 1))
 	project.plain("up", "-d")
-	b.upConnects(project, "mail-app-1", "the compose file sets its subnet")
+	b.upConnects(project, "mail-app-1")
 	before := b.startTimes()
 	project.plain("up", "-d")
 	if b.startTimes() != before {
@@ -92,28 +87,12 @@ func (b *adoptionBed) connectsBesideOtherProject() {
 	front, wiki := b.project("front", file), b.project("wiki", file)
 	front.plain("up", "-d")
 	wiki.plain("up", "-d")
-	b.upConnects(front, "front-app-1", "wiki-app-1")
+	b.upConnects(front, "front-app-1")
 	wiki.plain("down")
 	front.compose("up", "-d")
 	if b.isManaged("proxy") {
 		b.t.Error("up has converted a connected network")
 	}
-}
-
-func (b *adoptionBed) connectsAttachedProject() {
-	project := b.project("unit", oneService)
-	attached, ended := project.command(project.path, "docker", "compose", "up"), make(chan error, 1)
-	if err := attached.Start(); err != nil {
-		b.t.Fatal(err)
-	}
-	go func() { ended <- attached.Wait() }()
-	defer func() {
-		_ = attached.Process.Signal(syscall.SIGTERM) // The process may have ended.
-		<-ended
-	}()
-	b.eventually("the service runs", func() error { _, err := b.daemon.do("exec", "unit-app-1", "true"); return err })
-	b.upConnects(project, "unit-app-1", "in the foreground")
-	project.plain("stop")
 }
 
 func (b *adoptionBed) dropsOldLabels() {
@@ -160,7 +139,7 @@ func (b *adoptionBed) revertsCopiedMAC() {
 	early := b.project("early", oneService)
 	early.plain("up", "-d")
 	b.recreateAsUpdater("early-app-1")
-	b.upConnects(early, "early-app-1", "MAC address")
+	b.upConnects(early, "early-app-1")
 
 	b.project("late", oneService).compose("up", "-d")
 	b.recreateAsUpdater("late-app-1")
@@ -174,7 +153,7 @@ func (b *adoptionBed) revertsCopiedMAC() {
 
 func (b *adoptionBed) failsIfContainerDisappears() {
 	project := b.project("gone", oneService)
-	project.plain("up", "-d")
+	project.compose("up", "-d")
 	b.proxy.intercept.Store(new(func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
 		if r.Method == http.MethodDelete {
 			b.proxy.intercept.Store(nil)
@@ -184,5 +163,5 @@ func (b *adoptionBed) failsIfContainerDisappears() {
 		}
 		forward.ServeHTTP(w, r)
 	}))
-	wantOutput(b.t, project.try("up", "-d"), 1, "gone-app-1 ran before its network got new addresses")
+	wantOutput(b.t, project.with(nil, binary, "docker", "revert"), 1, "gone-app-1 ran before its network got new addresses")
 }

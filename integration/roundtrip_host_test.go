@@ -10,7 +10,7 @@ import (
 )
 
 // homelab describes a Docker host that is generated randomly from a seed: its daemon settings, networks and compose
-// projects. It also records which networks Stellar is expected to convert.
+// projects. It also records which networks release 28fd888c converts.
 type homelab struct {
 	rand      *rand.Rand
 	newDocker bool
@@ -27,7 +27,7 @@ type homelab struct {
 const (
 	labProxy  = iota // All projects use it, and so do containers without a project.
 	labChosen        // It has a subnet that the user has chosen.
-	labEdge          // Only one running project uses it, so every seed converts it.
+	labEdge          // Only one running project uses it, so release 28fd888c converts it with every seed.
 )
 
 type labNetwork struct {
@@ -40,7 +40,7 @@ type labNetwork struct {
 	key      string      // the network's key in the compose files
 	subnet   string      // the first three octets of the subnet, if the user has configured a subnet
 	internal bool
-	// losesSetting means that Stellar must not convert the network, because the conversion would lose a setting.
+	// losesSetting means that release 28fd888c does not convert the network, because the conversion would lose a setting.
 	losesSetting bool
 }
 
@@ -213,26 +213,16 @@ func (p *labProject) file() string {
 	return composeServer + services + networks + volumes
 }
 
-// outcomeOfUp returns the networks that `stellar compose up` in the running projects must convert, and those that it
-// must connect. It connects a network if a conversion would lose a setting, break a variable, or restart another project.
-func (l *homelab) outcomeOfUp() (converted, connected []string) {
-	for _, n := range l.networks {
-		runningProjects := 0
-		for _, p := range l.projects {
-			if p.state == "running" && slices.Contains(p.networks, n) {
-				runningProjects++
+// networksInUse returns the names of the running projects' networks.
+func (l *homelab) networksInUse() (names []string) {
+	for _, p := range l.projects {
+		for _, n := range p.networks {
+			if p.state == "running" && !slices.Contains(names, n.name) {
+				names = append(names, n.name)
 			}
 		}
-		breaksVariable := n.owner != nil && n.owner.trustsDocker
-		switch {
-		case runningProjects == 0:
-		case runningProjects > 1, n.losesSetting, breaksVariable:
-			connected = append(connected, n.name)
-		default:
-			converted = append(converted, n.name)
-		}
 	}
-	return converted, connected
+	return names
 }
 
 // newHost starts a test machine with the Docker version and the daemon.json that l specifies. The prepare callback can

@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"stellar.io/stellar/internal/testx"
 )
 
 // dockerProxy is an HTTP proxy that lets tests intercept the agent's calls to dockerd.
@@ -86,45 +88,46 @@ networks:
   default: {name: shared_net, external: true}
 `
 
-// killAtEachStep repeatedly converts a Docker network to Stellar and back. Each round is interrupted at a later Docker
-// API call, by killing the CLI, the agent or dockerd. The agent must then complete the conversion without a further
-// command from the user.
+// newKilledProject returns killedProject with the given restart policy. Its external network exists only in Stellar, so
+// `stellar compose up` makes it a managed network.
+func (b *dockerBed) newKilledProject(restart string) *composeDir {
+	b.cli("network", "create", "shared-net", "--subnet-prefix", "24")
+	return b.project("shop", fmt.Sprintf(killedProject, restart))
+}
+
+// killAtEachStep repeatedly starts a project in a managed network, and reverts that network. Each revert is interrupted at
+// a later Docker API call, by killing the CLI, the agent or dockerd. The agent must then complete the revert without a
+// further command from the user.
 func killAtEachStep(t *testing.T, l *homelab) {
 	var proxy dockerProxy
 	b := l.newHost(t, proxy.serve)
-	b.docker("network", "create", "shared_net")
-	project := b.project("shop", fmt.Sprintf(killedProject, pickOne(l.rand, `"no"`, "unless-stopped", "always")))
-	project.plain("up", "-d")
-	b.docker("create", "--name", "idle", "--network", "shared_net", b.docker("inspect", "--format", "{{.Image}}", "shop-db-1"), "sleep", "infinity")
-	before := b.recordSettings()
 	b.initCluster()
+	project := b.newKilledProject(pickOne(l.rand, `"no"`, "unless-stopped", "always"))
 	victims, turn := []string{"command", "agent", "dockerd"}, l.rand.IntN(3)
-	kills := 0
-	for step, killed := 0, true; killed; step++ {
-		for _, into := range []bool{true, false} {
-			cmd := b.command("/", binary, "docker", "revert", "--yes")
-			if into {
-				cmd = project.composeCommand("up", "-d")
-			}
-			// Interrupt the first API call twice, in steps 0 and 1. In step 0, that call is a one-time setup: it
-			// creates a placeholder network for the old network ID. Step 1 skips the setup, and so begins with a
-			// different call.
-			release := make(chan struct{})
-			held := proxy.holdAt(max(1, step), l.oneIn(2), release)
-			killed = b.killWhenHeld(cmd, victims[(turn+kills)%len(victims)], held, release)
-			if killed {
-				kills++
-			}
-			b.awaitConversion(into)
+	for step := 1; ; step++ {
+		project.compose("up", "-d")
+		b.docker("create", "--name", "idle", "--network", "shared_net", testx.BusyboxName, "sleep", "infinity")
+		b.awaitConversion(true)
+		before := b.recordSettings()
+
+		release := make(chan struct{})
+		held := proxy.holdAt(step, l.oneIn(2), release)
+		killed := b.killWhenHeld(b.command("/", binary, "docker", "revert", "--yes"), victims[(turn+step)%len(victims)], held, release)
+		b.awaitConversion(false)
+		if err := unlisted(t, before, b.recordSettings(), append(conversionAllowances(), managedAllowances("shared_net")...)...); err != nil {
+			t.Errorf("step %d: %v", step, err)
 		}
-	}
-	// A conversion in either direction makes seven calls: it stops two containers, removes and creates the network,
-	// connects a container, and starts two containers.
-	if kills < 14 {
-		t.Errorf("only %d steps were interrupted", kills)
-	}
-	if err := unlisted(t, before, b.recordSettings(), conversionAllowances()...); err != nil {
-		t.Error(err)
+		// A revert makes at least seven calls: it stops two containers, removes and creates the network, connects a
+		// container, and starts two containers.
+		if !killed && step <= 7 {
+			t.Errorf("only %d steps were interrupted", step-1)
+		}
+		if !killed {
+			return
+		}
+		proxy.intercept.Store(nil)
+		b.docker("rm", "--force", "idle", "shop-backup-1", "shop-db-1")
+		b.docker("network", "rm", "shared_net")
 	}
 }
 

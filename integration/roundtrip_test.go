@@ -2,13 +2,11 @@ package integration
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -24,13 +22,14 @@ func TestRoundTrip(t *testing.T) {
 
 // roundTrip generates a Docker host from the seed, and runs two subtests for each Docker version:
 //   - "compare" migrates the host to Stellar and back, and looks for unexpected changes.
-//   - "kill" interrupts each step of a network's migration by killing a process.
+//   - "kill" interrupts each step of `stellar docker revert` by killing a process.
 func roundTrip(t *testing.T, seed uint64) {
 	for _, packages := range []string{debianDocker, newDocker} {
 		t.Run(packages+"/compare", func(t *testing.T) {
 			t.Parallel()
 			trip := newHomelabTrip(t, generateHomelab(seed, packages == newDocker))
 			trip.moveIn()
+			trip.revert()
 			trip.moveOut()
 		})
 		t.Run(packages+"/kill", func(t *testing.T) {
@@ -101,65 +100,25 @@ func (h *homelabTrip) populate() {
 	h.settingsBefore = h.recordSettings()
 }
 
-// moveIn runs `stellar compose up -d` in each running project, first as a dry run and then for real. It checks that the
-// host changes only in the documented ways.
+// moveIn runs `stellar compose up -d` in each running project, first as a dry run and then for real, without a terminal.
+// That must connect the projects' networks, and change nothing that Docker reports.
 func (h *homelabTrip) moveIn() {
 	h.initCluster()
 	for _, i := range h.rand.Perm(2) {
 		p := h.projects[i]
-		before, networks := h.recordSettings(), h.cli("network", "ls", "-o", "name")
-		prediction := p.dir.compose("up", "-d", "--dry-run").stderr
-		if err := unlisted(h.t, before, h.recordSettings()); err != nil || networks != h.cli("network", "ls", "-o", "name") {
-			h.t.Fatalf("the dry run has changed Stellar's networks or Docker: %v", err)
+		networks := h.cli("network", "ls", "-o", "name")
+		prediction := p.dir.unattended("stellar compose up -d --dry-run")
+		if prediction.code != 0 || networks != h.cli("network", "ls", "-o", "name") {
+			h.t.Fatalf("the dry run has failed, or has changed Stellar's networks: %v", prediction)
 		}
-		up := p.dir.compose("up", "-d")
-		h.t.Logf("stellar compose up -d in %s: %v", p.name, up)
-		h.checkTrustWarnings(p, prediction)
+		up := p.dir.unattended("stellar compose up -d")
+		wantOutput(h.t, up, 0, "is connected in place")
+		h.checkTrustWarnings(p, prediction.stderr)
 		h.checkTrustWarnings(p, up.stderr)
-		h.awaitHealthChecks()
-		h.checkPrediction(prediction, before, h.recordSettings())
 	}
-	h.extendFirewall()
-	converted, connected := h.outcomeOfUp()
-	allowances := conversionAllowances()
-	now := h.recordSettings()
-	for _, n := range h.homelab.networks {
-		want := slices.Contains(converted, n.name)
-		if managed := now["network "+n.name+" Labels.stellar.io/network"] != ""; managed != want {
-			h.t.Fatalf("network %s is managed: %t, want %t", n.name, managed, want)
-		}
-		if want {
-			allowances = append(allowances, managedAllowances(n.name)...)
-		}
-	}
-	h.wantStellarInterfaces(connected)
-	h.compare("after the move into Stellar", allowances...)
-	h.wantUntouched(connected, now)
-	h.projects[0].dir.compose("up", "-d")
-	if err := unlisted(h.t, now, h.recordSettings(), placeholderAllowance); err != nil {
-		h.t.Errorf("a second up: %v", err)
-	}
-	endpoints := h.endpointsOf(h.projects[0].name + "-web-1")
-	onBridge := slices.IndexFunc(endpoints, func(e api.Endpoint) bool { return e.DockerAddress.IsValid() })
-	if onBridge < 0 {
-		h.t.Fatalf("the web server has no endpoint in a managed network: %+v", endpoints)
-	}
-	h.checkClosedToLAN(endpoints[onBridge]) // This call also checks that `stellar check` has no findings.
-}
-
-// wantUntouched checks that the conversions of other networks have neither replaced a connected network, nor restarted
-// the container that is only in the proxy's network.
-func (h *homelabTrip) wantUntouched(connected []string, now hostRecord) {
-	h.t.Helper()
-	paths := []string{"container by-hand State.StartedAt"}
-	for _, network := range connected {
-		paths = append(paths, "network "+network+" Id")
-	}
-	for _, path := range paths {
-		if was := h.settingsBefore[path]; was == "" || was != now[path] {
-			h.t.Errorf("%s: was %q, is %q", path, was, now[path])
-		}
-	}
+	h.wantStellarInterfaces(h.networksInUse())
+	h.compare("after the move into Stellar")
+	h.checkClosedToLAN(h.endpointsOf("by-hand")[0]) // This call also checks that `stellar check` has no findings.
 }
 
 func (b *dockerBed) initCluster() {
@@ -178,51 +137,12 @@ func (b *dockerBed) awaitHealthChecks() {
 	})
 }
 
-// checkPrediction compares a dry run with the real run. The dry run's output must list exactly the containers that were
-// later restarted.
-func (h *homelabTrip) checkPrediction(output string, before, after hostRecord) {
-	var predicted []string
-	for line := range strings.Lines(output) {
-		if _, names, found := strings.Cut(line, "which restarts "); found {
-			predicted = append(predicted, strings.Split(strings.TrimSuffix(names, ".\n"), ", ")...)
-		}
-	}
-	// Compose's own dry run prints a "Stopped" line for each container that compose would restart.
-	for _, stopped := range regexp.MustCompile(`Container (\S+) +Stopped`).FindAllStringSubmatch(output, -1) {
-		predicted = append(predicted, stopped[1])
-		if _, rest, found := strings.Cut(output, "If compose restarts "+stopped[1]+", its sidecar "); found {
-			predicted = append(predicted, strings.Fields(rest)[0])
-		}
-	}
-	for path, started := range before {
-		container, found := strings.CutSuffix(path, " State.StartedAt")
-		recreated := before[container+" Id"] != after[container+" Id"]
-		if restarted := started != after[path]; found && !recreated && restarted != slices.Contains(predicted, strings.TrimPrefix(container, "container ")) {
-			h.t.Errorf("%s has restarted: %t, but the dry run said:\n%s", container, restarted, output)
-		}
-	}
-}
-
-// moveOut restores the original Docker networks with `stellar docker revert`, and removes Stellar from the machine.
-// Each project must then work with plain `docker compose`.
-func (h *homelabTrip) moveOut() {
-	// The paused container would have prevented a conversion. It joins the converted network now, so that the revert has
-	// to restart it and pause it again.
-	edge := h.homelab.networks[labEdge].name
-	h.docker("network", "connect", edge, "frozen")
-	before, prediction := h.recordSettings(), h.revert("--dry-run").stdout
-	if err := unlisted(h.t, before, h.recordSettings()); err != nil {
-		h.t.Fatalf("the dry run: %v", err)
-	}
-	h.t.Logf("stellar docker revert: %v", h.revert())
-	after := h.recordSettings()
-	h.checkPrediction(prediction, before, after)
-	_, connected := h.outcomeOfUp()
-	h.wantUntouched(connected, after)
+// moveOut removes Stellar from the machine, after `stellar docker revert`. Each project must then work with plain
+// `docker compose`, and the host may differ from its original state only by the allowances.
+func (h *homelabTrip) moveOut(allowances ...allowance) {
 	h.wantStellarInterfaces(nil)
-	h.docker("network", "disconnect", edge, "frozen")
 	h.purge()
-	h.compare("after the removal of Stellar", conversionAllowances()...)
+	h.compare("after the removal of Stellar", allowances...)
 	h.projects[2].dir.plain("start")
 	for _, p := range slices.Backward(h.projects) {
 		if r := p.dir.plain("up", "-d"); strings.Contains(r.stderr, "not created") {

@@ -23,6 +23,9 @@ type Missing struct{ Program string }
 
 func (m Missing) Error() string { return m.Program + ": " + exec.ErrNotFound.Error() }
 
+// Unwrap returns exec.ErrNotFound.
+func (m Missing) Unwrap() error { return exec.ErrNotFound }
+
 // Run runs a program that only lists in the namespace ns, -1 is the calling thread's, and
 // returns what it printed. It finds programs also where a service's PATH does not lead.
 func Run(ctx context.Context, ns int, program string, args ...string) ([]byte, error) {

@@ -5,18 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 // announce shows the user the effects of a plan. `recreated` lists the containers whose labels change. The result lists
 // the actions that the user must confirm. It is empty unless one of the following would happen:
 //   - A container restarts or is recreated.
-//   - A firewall rule or a setting refers to the old addresses, and breaks.
 //   - A network's discovery shows more containers.
 func (c *Compose) announce(j *joining, recreated []string, exposure engine.Exposure) (actions []string) {
 	if restarts := c.sayRestarts(j); len(restarts) > 0 {
@@ -25,9 +22,7 @@ func (c *Compose) announce(j *joining, recreated []string, exposure engine.Expos
 	if len(recreated) > 0 {
 		actions = append(actions, "recreate "+strings.Join(recreated, ", "))
 	}
-	if c.warnOfOldAddresses(j) {
-		actions = append(actions, "change the addresses")
-	}
+	c.warnOfTrustedRanges(j)
 	for _, n := range j.connections {
 		if n.Changed && c.line.Switch("dry-run") {
 			c.env.Say("Network %s would be connected in place, because %s.", n.Name, j.causes[n.Name])
@@ -37,9 +32,9 @@ func (c *Compose) announce(j *joining, recreated []string, exposure engine.Expos
 }
 
 // exposure returns the containers that the plan would newly reveal to reverse proxies through discovery. It considers
-// the containers of the given services. If the plan converts or connects a Docker network, it also considers every
+// the containers of the given services. If the plan connects a Docker network, it also considers every
 // container in that network.
-func (c *Compose) exposure(ctx context.Context, cl *client.Client, j *joining, services []string) (engine.Exposure, error) {
+func (c *Compose) exposure(ctx context.Context, cl *client.Client, j *joining, services []string) engine.Exposure {
 	scale, _ := c.line.Scale() // Compose reports a malformed --scale, and then starts nothing.
 	exposure := c.plan.Exposure(services, scale, c.inStellar)
 	for _, n := range j.connections {
@@ -47,27 +42,12 @@ func (c *Compose) exposure(ctx context.Context, cl *client.Client, j *joining, s
 			exposure.AddDocker(n.Network, n.DockerNetwork)
 		}
 	}
-	for _, spec := range j.conversion.Networks {
-		target, _ := compose.NetworkNamed(c.inStellar, spec.Network)
-		if !target.Discovery || !j.converts(spec.Name) {
-			continue
-		}
-		inDocker, err := cl.ListDocker(ctx, j.conversion.HostNetworkID)
-		if err != nil {
-			return nil, err
-		}
-		for _, n := range inDocker {
-			if n.Name == spec.Name {
-				exposure.AddDocker(spec.Network, n)
-			}
-		}
-	}
 	exposure.DropListed(ctx, cl)
-	return exposure, nil
+	return exposure
 }
 
 // gainedPorts returns the forwarded ports that will newly lead to the given services, or to the other containers of a
-// network that the plan converts or connects.
+// network that the plan connects.
 func (c *Compose) gainedPorts(ctx context.Context, cl *client.Client, j *joining, services []string) (ports engine.GainedPorts) {
 	planned := c.plan.Containers(services, c.cluster.Local.Split())
 	for _, n := range j.connections {
@@ -76,62 +56,22 @@ func (c *Compose) gainedPorts(ctx context.Context, cl *client.Client, j *joining
 			planned[i].Connected = planned[i].Connected || planned[i].Network == n.Network
 		}
 	}
-	planned = append(planned, c.convertedContainers(j)...)
 	return append(ports, engine.PortsGainedBy(ctx, c.env, cl, planned)...)
 }
 
-// convertedContainers describes the running containers that join the cluster because the plan converts their network.
-func (c *Compose) convertedContainers(j *joining) (planned []api.PlannedContainer) {
-	for _, spec := range j.conversion.Networks {
-		if !j.converts(spec.Name) {
-			continue
-		}
-		for _, k := range j.restarted {
-			endpoint, isMember := k.NetworkSettings.Networks[spec.Name]
-			if !isMember {
-				continue
-			}
-			project := k.Config.Labels[compose.ProjectLabel]
-			planned = append(planned, api.PlannedContainer{
-				Network: spec.Network, Project: project, Service: k.service(), ServiceLabel: k.Config.Labels[labels.Service],
-				Names: append([]string{k.name()}, endpoint.Aliases...), Split: project == c.plan.Project && c.cluster.Local.Split(),
-			})
-		}
-	}
-	return planned
-}
-
-// sayRestarts tells the user which containers the network conversion will restart, and returns these containers. If
-// `stellar docker connect` would avoid a restart, sayRestarts suggests that command.
+// sayRestarts tells the user which containers restart because a managed network needs new settings, and returns these
+// containers. A dry run also names the networks that the agent would create.
 func (c *Compose) sayRestarts(j *joining) (restarts []api.DockerContainer) {
-	var connectable []string
 	for _, n := range j.outcomes {
-		if c.line.Switch("dry-run") {
-			c.sayPrediction(n)
-		} else if len(n.Restarts) > 0 {
-			c.env.Say("Network %s needs new addresses, which restarts %s.", n.Name, containerNames(n.Restarts))
-		}
-		if len(n.Restarts) > 0 && c.convertsPlainNetwork(n) {
-			connectable = append(connectable, n.Name)
+		switch {
+		case len(n.Restarts) > 0:
+			c.env.Say("Network %s needs new settings, which restarts %s.", n.Name, containerNames(n.Restarts))
+		case c.line.Switch("dry-run") && n.Managed && n.Changed:
+			c.env.Say("Network %s would be created with Stellar's addresses.", n.Name)
 		}
 		restarts = append(restarts, n.Restarts...)
 	}
-	if len(connectable) > 0 {
-		c.env.Say("To restart nothing, type `%s` instead.", c.connectCommand(connectable...))
-	}
 	return restarts
-}
-
-// connectCommand returns the shell command that connects the given Docker networks of the project.
-func (c *Compose) connectCommand(networks ...string) string {
-	command := "stellar docker connect"
-	for _, name := range networks {
-		command += " " + runline.Quote(name)
-	}
-	if c.line.Switch("join") || c.cluster.Local.Split() {
-		command += " --join"
-	}
-	return command
 }
 
 // sayRecreations prints and returns the containers that compose will recreate because Stellar's labels change.

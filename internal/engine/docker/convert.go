@@ -12,14 +12,14 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// In a conversion, the agent recreates a Docker network with the addresses of a Stellar network. This file builds the
+// In a conversion, the agent creates, replaces or removes a managed Docker network. This file builds the
 // conversion request for a project, and prints the agent's progress and results.
 
-// conversionFor returns the request that moves a project's networks into Stellar.
+// conversionFor returns the request to manage a project's networks.
 func conversionFor(p *compose.Project, networks []compose.Network, inDocker map[string]listedNetwork) (call api.DockerConversion, err error) {
 	call = api.DockerConversion{Action: api.DockerManage, Declared: map[string]string{}, HostNetworkID: inDocker["host"].id}
 	for _, n := range networks {
-		// An empty Source means that there is no Docker network to convert. Such an entry comes from a service's
+		// An empty Source means that there is no Docker network to manage. Such an entry comes from a service's
 		// stellar.io/network label.
 		if n.Source == "" {
 			continue
@@ -59,7 +59,7 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 }
 
 // convertNetworks sends the approved conversion to the agent, and tells the user about each changed network. If Docker
-// rejects a network's conversion, the network is added to j.connection, to be connected in place instead.
+// rejects a managed network, the network is added to j.connection, to be connected in place instead.
 func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, j *joining) error {
 	call := j.conversion
 	result, err := convert(ctx, c.env, cl, call)
@@ -75,7 +75,7 @@ func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, j *joi
 			return api.Errorf(api.CodeConflict, "network %s keeps its earlier settings, because %s", n.Name, n.Blocked).WithHint(n.BlockedHint)
 		}
 		if _, isPlanned := j.causes[n.Name]; !n.Managed && !isPlanned {
-			j.connect(n.Name, cmp.Or(n.Obstacle, "the change of its addresses has failed"))
+			j.connect(n.Name, cmp.Or(n.Obstacle, "the agent cannot manage it"))
 		}
 		c.sayOutcome(n)
 	}
@@ -91,13 +91,6 @@ func (c *Compose) updateManaged(call api.DockerConversion, result api.DockerConv
 	}
 }
 
-func (c *Compose) sayPrediction(n api.DockerNetworkOutcome) {
-	isRenumbered := n.Managed && n.Changed
-	if len(n.Restarts) > 0 || isRenumbered {
-		c.env.Say("Network %s would get new addresses, which restarts %s.", n.Name, containerNames(n.Restarts))
-	}
-}
-
 func (c *Compose) sayOutcome(n api.DockerNetworkOutcome) {
 	switch {
 	case !n.Changed || !n.Managed:
@@ -107,10 +100,6 @@ func (c *Compose) sayOutcome(n api.DockerNetworkOutcome) {
 	default:
 		c.env.Say("Network %s has addresses in %s on all machines.", n.Name, n.Subnet)
 	}
-}
-
-func (c *Compose) ofOtherProjects(containers []api.DockerContainer) []api.DockerContainer {
-	return slices.DeleteFunc(slices.Clone(containers), func(d api.DockerContainer) bool { return d.Project == c.plan.Project })
 }
 
 // containerNames lists each container once, for a message.

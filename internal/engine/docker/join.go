@@ -10,25 +10,24 @@ import (
 )
 
 // joining is a plan for adding a command's Docker networks to the cluster. There are two ways to add a network:
-//   - Converting recreates the network with Stellar's addresses. This is preferred, unless it would break something.
-//   - Connecting leaves the network unchanged, and gives each container an additional Stellar interface.
+//   - The agent creates a network that Docker lacks as a managed network, with Stellar's addresses.
+//   - Any other network is connected: it stays unchanged, and each container gets an additional Stellar interface.
+//
+// The agent replaces only a managed network, and only if its settings must change.
 type joining struct {
 	networks []compose.Network       // the Stellar networks to create or join
 	specs    []api.DockerNetworkSpec // all Docker networks that the command needs
-	settings []setting               // see stakes.settings
 
 	conversion api.DockerConversion
-	outcomes   []api.DockerNetworkOutcome // the predicted outcomes of the conversion
-	spared     []api.DockerNetworkOutcome // the predicted outcomes of the conversions that are skipped to avoid a loss
-	restarted  []container                // the containers that any of these conversions would restart
-	causes     map[string]string          // why a network is not converted, by Docker's name
+	outcomes   []api.DockerNetworkOutcome // the predicted outcomes, also of the networks that will be connected
+	causes     map[string]string          // why a network is not managed, by Docker's name
 
 	connection    api.DockerConnection
 	connections   []api.DockerConnectionOutcome // the predicted outcomes of the connection
 	unconnectable []compose.Network             // the networks whose options rule out a connection
 }
 
-// connect marks the named Docker network to be connected in place. `cause` explains why it is not converted.
+// connect marks the named Docker network to be connected in place. `cause` explains why it is not managed.
 func (j *joining) connect(name, cause string) {
 	j.causes[name] = cause
 	for _, s := range j.specs {
@@ -38,16 +37,11 @@ func (j *joining) connect(name, cause string) {
 	}
 }
 
-// converts reports whether the plan creates or replaces the named Docker network as a managed network.
-func (j *joining) converts(name string) bool {
-	return slices.ContainsFunc(j.outcomes, func(n api.DockerNetworkOutcome) bool { return n.Name == name && n.Managed && n.Changed })
-}
-
 func withoutSpec(specs []api.DockerNetworkSpec, name string) []api.DockerNetworkSpec {
 	return slices.DeleteFunc(slices.Clone(specs), func(s api.DockerNetworkSpec) bool { return s.Name == name })
 }
 
-// joinNetworks creates the Stellar networks, and has the agent convert or connect Docker's networks. Nothing changes
+// joinNetworks creates the Stellar networks, and has the agent manage or connect Docker's networks. Nothing changes
 // until the plan is approved. With --dry-run, it only updates c as if the plan had been carried out.
 func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, services []string, networks []compose.Network) error {
 	j, err := c.planConversion(ctx, cl, networks)
@@ -57,10 +51,7 @@ func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, services 
 	if err := c.planConnection(ctx, cl, j, services); err != nil {
 		return err
 	}
-	exposure, err := c.exposure(ctx, cl, j, services)
-	if err != nil {
-		return err
-	}
+	exposure := c.exposure(ctx, cl, j, services)
 	unlabelled := c.droppingOldLabels(services, j.unconnectable)
 	actions := c.announce(j, c.sayRecreations(ctx, services, unlabelled), exposure)
 	actions = append(actions, c.gainedPorts(ctx, cl, j, services).Announce(c.env)...)
@@ -78,7 +69,7 @@ func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, services 
 	return nil
 }
 
-// planConversion decides which networks to convert, and marks the other networks for connection.
+// planConversion decides which networks the agent manages, and marks the other networks for connection.
 func (c *Compose) planConversion(ctx context.Context, cl *client.Client, networks []compose.Network) (*joining, error) {
 	call, err := conversionFor(c.project, networks, c.inDocker)
 	if err != nil {
@@ -88,33 +79,21 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 	if err != nil {
 		return nil, err
 	}
-	stakes, err := c.readStakes(ctx, plan)
-	if err != nil {
-		return nil, err
-	}
-	j := &joining{networks: networks, specs: call.Networks, settings: stakes.settings, restarted: stakes.restarted, conversion: call, causes: map[string]string{}}
+	j := &joining{networks: networks, specs: call.Networks, conversion: call, causes: map[string]string{}}
 	j.connection = api.DockerConnection{Declared: call.Declared, HostNetworkID: call.HostNetworkID, ForCompose: true}
 	printsOverride := c.line.Verb == compose.OverrideVerb && c.line.Value("output") == "-"
 	for _, n := range plan.Networks {
-		mustNotRestart, loss := printsOverride && len(n.Restarts) > 0, ""
-		if c.convertsPlainNetwork(n) {
-			loss = stakes.reasonNotToConvert(n)
-			if loss == "" && mustNotRestart {
-				loss = "`override -o -` restarts no container"
-			}
-		}
+		existing := c.inDocker[n.Name]
 		switch {
-		case loss != "":
-			j.conversion.Networks, j.spared = withoutSpec(j.conversion.Networks, n.Name), append(j.spared, n)
-			j.connect(n.Name, loss)
+		case existing.id != "" && existing.managedFor == "":
+			// The request omits a plain network, because an agent of release 28fd888c would convert it.
+			j.conversion.Networks = withoutSpec(j.conversion.Networks, n.Name)
+			j.outcomes = append(j.outcomes, api.DockerNetworkOutcome{Name: n.Name, OldRange: n.OldRange, NewRange: n.NewRange})
+			j.connect(n.Name, "it already exists")
 		case n.Blocked != "":
-			hint := n.BlockedHint
-			if c.convertsPlainNetwork(n) {
-				hint = "first type `" + c.connectCommand(n.Name) + "`, which restarts nothing"
-			}
-			return nil, api.Errorf(api.CodeConflict, "network %s needs new settings, but %s; nothing was changed", n.Name, n.Blocked).WithHint(hint)
-		case mustNotRestart:
-			c.env.Say("Network %s stays as it is. `stellar compose up -d` gives it new addresses, and restarts %s.", n.Name, containerNames(n.Restarts))
+			return nil, api.Errorf(api.CodeConflict, "network %s needs new settings, but %s; nothing was changed", n.Name, n.Blocked).WithHint(n.BlockedHint)
+		case printsOverride && len(n.Restarts) > 0:
+			c.env.Say("Network %s stays as it is. `stellar compose up -d` gives it new settings, and restarts %s.", n.Name, containerNames(n.Restarts))
 			j.conversion.Networks = withoutSpec(j.conversion.Networks, n.Name)
 		default:
 			j.outcomes = append(j.outcomes, n)
@@ -187,8 +166,7 @@ func (c *Compose) carryOut(ctx context.Context, cl *client.Client, j *joining) e
 	if _, err := c.cluster.Create(ctx, cl, j.networks); err != nil {
 		return err
 	}
-	// Record this machine's services before converting. The agent finishes a conversion even if this command is
-	// interrupted.
+	// Record this machine's services first, because the agent finishes a conversion even if this command is interrupted.
 	if err := c.cluster.Record(ctx, cl); err != nil {
 		return err
 	}

@@ -18,7 +18,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// joiningAgent is a fake agent that would convert the network shop_default, unless the request has an obstacle.
+// joiningAgent is a fake agent that would replace the network shop_default, unless the request has an obstacle. Like release
+// 28fd888c, it would also replace a plain network.
 type joiningAgent struct {
 	*apitest.Backend
 	server.DockerConnector
@@ -28,7 +29,7 @@ type joiningAgent struct {
 
 func (a joiningAgent) ConvertDocker(_ context.Context, call api.DockerConversion, report func(string)) (result api.DockerConversionResult, err error) {
 	for _, s := range call.Networks {
-		n := converted
+		n := connected
 		n.Managed, n.Restarts = true, append([]api.DockerContainer{{Name: "shop-app-1", Project: "shop"}}, a.others...)
 		switch {
 		case s.Obstacle != "" || len(s.Options) > 0:
@@ -159,32 +160,24 @@ func TestJoinNetworks(t *testing.T) {
 		subnet  = "ipam: {config: [{subnet: 172.29.1.0/24}]}"
 		noICC   = `driver_opts: {com.docker.network.bridge.enable_icc: "false"}`
 		later   = `driver_opts: {com.docker.network.bridge.sealed: "true"}`
-		hook    = "post_start: [{command: [date]}]"
 		restart = "restart shop-app-1"
 	)
 	no, wiki := errors.New("no"), []api.DockerContainer{{Name: "wiki-1", Project: "wiki"}}
 	for name, tt := range map[string]joinCase{
-		"plain":           {changes: "convert", question: restart, message: "`stellar docker connect shop_default`"},
-		"declined":        {answer: no, question: restart, message: "error: no"},
-		"own subnet":      {network: subnet, changes: "connect", message: "is connected in place, because the compose file sets its subnet"},
-		"host mode":       {service: "network_mode: host", message: "none of these services joins the cluster, because app has network_mode: host"},
-		"agent's warning": {changes: "convert", question: restart, message: "waiting to retry"},
-		"dry run":         {args: "up --dry-run", network: subnet, message: "would be connected in place"},
-		"printed":         {args: "override -o -", changes: "connect", message: "restarts no container"},
-		"other project":   {others: wiki, changes: "connect", message: "wiki-1, which does not belong"},
-		"docker run":      {others: []api.DockerContainer{{Name: "job"}}, changes: "connect", message: "job, which does not belong"},
-		"post_start":      {service: hook, changes: "connect", message: "post_start hook of the service app"},
-		"pre_stop":        {service: "pre_stop: [{command: [date]}]", changes: "connect", message: "pre_stop hook"},
-		"extra_hosts":     {service: `extra_hosts: ["host=172.18.0.1"]`, changes: "connect", message: "the key extra_hosts of the service app"},
-		"nested key":      {service: "ports: [{host_ip: 172.18.0.1, target: 80}]", changes: "connect", message: "the key ports"},
-		"beside 0/0":      {service: "entrypoint: [serve, 0.0.0.0/0, 172.18.0.1]", changes: "connect", message: "the key entrypoint"},
-		"wider range":     {service: "environment: {TRUST: 172.16.0.0/12}", changes: "connect", message: "but not the containers of other machines"},
-		"other address":   {service: "dns: [172.17.0.1]", changes: "convert", question: restart},
-		"stays managed":   {managedFor: "shop-default", service: hook, others: wiki, changes: "convert", question: restart + ", wiki-1"},
-		"copied MAC":      {managedFor: "shop-default", hasUncertainMAC: true, changes: "convert", question: restart, message: "loses the MAC address 06:11"},
-		"chosen MAC":      {managedFor: "shop-default", hasUncertainMAC: true, service: `mac_address: "06:11:22:33:44:55"`, message: "nothing was changed"},
-		"now internal":    {network: subnet + ", internal: true", message: "internal: false in Docker"},
-		"no ICC":          {network: noICC, message: "does not reach other machines, because it has enable_icc=false"},
+		"plain":         {changes: "connect", message: "is connected in place, because it already exists"},
+		"override":      {args: "override", changes: "connect"},
+		"other project": {others: wiki, changes: "connect"},
+		"wider range":   {service: "environment: {TRUST: 172.16.0.0/12}", changes: "connect", message: "but not the containers of other machines"},
+		"host mode":     {service: "network_mode: host", message: "none of these services joins the cluster, because app has network_mode: host"},
+		"dry run":       {args: "up --dry-run", message: "would be connected in place"},
+		"new settings":  {managedFor: "shop-default", others: wiki, changes: "convert", question: restart + ", wiki-1", message: "waiting to retry"},
+		"declined":      {managedFor: "shop-default", answer: no, question: restart, message: "error: no"},
+		"printed":       {args: "override -o -", managedFor: "shop-default", message: "stays as it is"},
+		"own subnet":    {managedFor: "shop-default", network: subnet, changes: "connect", message: "because the compose file sets its subnet"},
+		"copied MAC":    {managedFor: "shop-default", hasUncertainMAC: true, changes: "convert", question: restart, message: "loses the MAC address 06:11"},
+		"chosen MAC":    {managedFor: "shop-default", hasUncertainMAC: true, service: `mac_address: "06:11:22:33:44:55"`, message: "nothing was changed"},
+		"now internal":  {network: subnet + ", internal: true", message: "internal: false in Docker"},
+		"no ICC":        {network: noICC, message: "does not reach other machines, because it has enable_icc=false"},
 		"isolated": {
 			network: "driver_opts: {com.docker.network.bridge.gateway_mode_ipv4: isolated}", message: "does not reach other machines, because it has gateway_mode_ipv4=isolated",
 		},
@@ -211,20 +204,20 @@ func TestRefusalPrecedesQuestion(t *testing.T) {
 	const secondCopy = "start a second copy of app"
 	needsJoin := api.Errorf(api.CodeConflict, "add --join")
 	for name, tt := range map[string]joinCase{
-		"restart, refused by the cluster": {clusterRefusal: needsJoin, message: "add --join"},
+		"restart, refused by the cluster": {managedFor: "shop-default", clusterRefusal: needsJoin, message: "add --join"},
 		"copy, refused by the cluster":    {args: "up app", hasDataElsewhere: true, clusterRefusal: needsJoin, message: "add --join"},
 		"copy, refused conversion": {
 			args: "up app", hasDataElsewhere: true, managedFor: "shop-default", hasUncertainMAC: true, service: `mac_address: "06:11:22:33:44:55"`,
 			message: "nothing was changed",
 		},
 		"copy and restart, declined": {
-			args: "up app", hasDataElsewhere: true, answer: errors.New("no"), question: secondCopy + ", and restart shop-app-1", message: "error: no",
+			args: "up app", hasDataElsewhere: true, managedFor: "shop-default", answer: errors.New("no"), question: secondCopy + ", and restart shop-app-1", message: "error: no",
 		},
 		"copy without a network, declined": {
 			args: "up app", hasDataElsewhere: true, service: "network_mode: none", answer: errors.New("no"), question: secondCopy, message: "error: no",
 		},
 		"copy and restart, accepted": {
-			args: "up app", hasDataElsewhere: true, question: secondCopy + ", and restart shop-app-1", changes: "record convert",
+			args: "up app", hasDataElsewhere: true, managedFor: "shop-default", question: secondCopy + ", and restart shop-app-1", changes: "record convert",
 		},
 	} {
 		t.Run(name, tt.run)
@@ -241,38 +234,6 @@ func TestLinksOfSplitProject(t *testing.T) {
 		c.leaveLinksToDocker(t.Context(), c.project)
 		if text := string(c.savedOverride(c.project)); strings.Contains(text, "stellar.io/links") != wantsLabel {
 			t.Errorf("the override for a link to %s:\n%s", target, text)
-		}
-	}
-}
-
-func TestAttachedDirectory(t *testing.T) {
-	t.Parallel()
-	for line, want := range map[string]string{
-		"/plugins/docker-compose compose up":                    ".",
-		"docker-compose -f /srv/wiki/compose.yaml up web":       "/srv/wiki/",
-		"docker-compose --project-directory /a -f /b/c.yaml up": "/a",
-		"/plugins/docker-compose compose up -d":                 "",
-		"/plugins/docker-compose compose up --wait":             "",
-		"/plugins/docker-compose compose logs -f":               "",
-		"stellar compose up":                                    "",
-		"":                                                      "",
-	} {
-		if got := attachedDirectory(strings.Split(line, " ")); got != want {
-			t.Errorf("%s: got %q, want %q", line, got, want)
-		}
-	}
-}
-
-func TestAttachedUpInSubdirectory(t *testing.T) {
-	t.Parallel()
-	root, err := filepath.EvalSymlinks(t.TempDir())
-	cwd := filepath.Join(root, "config")
-	if err := errors.Join(err, os.Mkdir(cwd, 0o700), os.WriteFile(filepath.Join(root, "compose.yaml"), nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	for line, want := range map[string]string{"docker-compose up": root, "docker-compose -f other.yaml up": cwd} {
-		if got, err := resolveProjectDirectory(cwd, attachedDirectory(strings.Fields(line))); got != want {
-			t.Errorf("%s: got %q (%v), want %q", line, got, err, want)
 		}
 	}
 }

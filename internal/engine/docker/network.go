@@ -18,13 +18,12 @@ const (
 	// composeNetworkLabel holds a network's key in the compose file. If this is the only compose label on a network,
 	// `docker compose up` uses the network and `docker compose down` does not remove it.
 	composeNetworkLabel = "com.docker.compose.network"
-	// secondInterfaceLabel can be set to "true" on a network in the compose file. Stellar then keeps the Docker
-	// network, and gives each container a second interface for the Stellar network. By default, Stellar replaces the
-	// Docker network with one that it manages.
+	// secondInterfaceLabel can be set to "true" on a network in the compose file. Compose then creates the Docker
+	// network, and Stellar gives each container a second interface. By default, the agent creates a managed network.
 	secondInterfaceLabel = "stellar.io/second-interface"
 )
 
-// specFor builds the request to convert one compose network to Stellar's addresses. If the network cannot be converted,
+// specFor builds the request to manage one compose network. If the network cannot be managed,
 // the Obstacle field says why. specFor does not check driver options; the agent checks them later.
 func specFor(p *compose.Project, n compose.Network) api.DockerNetworkSpec {
 	c := p.Networks[n.Key]

@@ -79,7 +79,7 @@ func (c *Compose) isLabelledFor(service, network string) bool {
 
 // droppingOldLabels returns the services that will lose the network labels set by an earlier release.
 //
-// `unconnectable` lists the networks that can be neither converted nor connected. A service keeps its labels if they
+// `unconnectable` lists the networks that can be neither managed nor connected. A service keeps its labels if they
 // refer to one of these networks.
 func (c *Compose) droppingOldLabels(services []string, unconnectable []compose.Network) (dropping []string) {
 	if !c.updatesContainers() {

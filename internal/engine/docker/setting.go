@@ -22,8 +22,6 @@ import (
 type setting struct {
 	name   string // such as "the variable TRUSTED_PROXIES of the service app"
 	ranges []netipx.IPRange
-	// container is the name of the container that has the setting. It is "" for a setting of the project's compose files.
-	container string
 }
 
 // addressPattern matches an IPv4 address, optionally followed by "/NETMASK", "/LENGTH" or "-LAST_ADDRESS". It also
@@ -54,42 +52,16 @@ func rangesIn(text string) (ranges []netipx.IPRange) {
 
 // covers reports whether one of the setting's ranges contains the whole subnet. It returns false for an invalid subnet.
 func (s setting) covers(subnet netip.Prefix) bool {
-	return slices.ContainsFunc(s.ranges, func(r netipx.IPRange) bool { return isSubrange(netipx.RangeOfPrefix(subnet), r) })
+	wanted := netipx.RangeOfPrefix(subnet)
+	return slices.ContainsFunc(s.ranges, func(r netipx.IPRange) bool { return r.Contains(wanted.From()) && r.Contains(wanted.To()) })
 }
 
-// hasRangeWithin reports whether any of the setting's addresses or ranges lies entirely inside the subnet.
-func (s setting) hasRangeWithin(subnet netip.Prefix) bool {
-	return slices.ContainsFunc(s.ranges, func(r netipx.IPRange) bool { return isSubrange(r, netipx.RangeOfPrefix(subnet)) })
-}
-
-func isSubrange(inner, outer netipx.IPRange) bool {
-	return outer.Contains(inner.From()) && outer.Contains(inner.To())
-}
-
-// appliesTo reports whether the addresses of the network n can matter to the setting. A container that the compose files
-// do not describe has clients only in its own networks. However, it can use the gateway of any network to reach the host.
-func (s setting) appliesTo(n api.DockerNetworkOutcome) bool {
-	return s.container == "" || restartsContainer(n, s.container) || s.hasRangeWithin(n.FormerSubnet)
-}
-
-// misses reports whether the setting refers to a network's old addresses but does not cover its new addresses.
+// misses reports whether the setting covers the addresses that Docker gives a network, but not those that Stellar gives it.
 func (s setting) misses(n api.DockerNetworkOutcome) bool {
-	if !s.appliesTo(n) || !n.OldRange.Addr().Is4() || s.covers(n.NewRange) {
-		return false
-	}
-	if s.covers(n.OldRange) {
-		return true
-	}
-	// The setting may still refer to part of OldRange, such as the gateway address. What that means depends on the
-	// network:
-	//   - For an existing network (FormerSubnet is valid), OldRange is its current subnet. The setting refers to this
-	//     network, and will stop matching.
-	//   - For a network that does not exist yet, OldRange is Docker's whole address pool. An address from the pool
-	//     belongs to some other network, so the setting is not affected.
-	return n.FormerSubnet.IsValid() && slices.ContainsFunc(s.ranges, netipx.RangeOfPrefix(n.OldRange).Overlaps)
+	return s.covers(n.OldRange) && !s.covers(n.NewRange)
 }
 
-// settingsOf returns the variables, labels and command that contain IPv4 addresses. owner is the service or container
+// settingsOf returns the variables, labels and command that contain IPv4 addresses. owner is the service
 // as it appears in messages, such as "service app".
 func settingsOf(owner string, environment, labels map[string]string, command []string) (settings []setting) {
 	add := func(name, value string) {
@@ -117,19 +89,6 @@ func settingsOfProject(p *compose.Project) (settings []setting) {
 				settings = append(settings, setting{name: "the key " + key + " of the service " + name, ranges: ranges})
 			}
 		}
-	}
-	return settings
-}
-
-func settingsOfContainer(c container) []setting {
-	environment := map[string]string{}
-	for _, assignment := range c.Config.Env {
-		name, value, _ := strings.Cut(assignment, "=")
-		environment[name] = value
-	}
-	settings := settingsOf("container "+c.name(), environment, c.Config.Labels, c.Config.Cmd)
-	for i := range settings {
-		settings[i].container = c.name()
 	}
 	return settings
 }

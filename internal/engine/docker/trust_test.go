@@ -2,7 +2,6 @@ package docker
 
 import (
 	"net/netip"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -12,18 +11,15 @@ import (
 )
 
 var (
-	converted = api.DockerNetworkOutcome{
-		Name: "shop_default", FormerSubnet: netip.MustParsePrefix("172.18.0.0/16"),
-		OldRange: netip.MustParsePrefix("172.18.0.0/16"), NewRange: netip.MustParsePrefix("10.64.0.0/12"),
-	}
-	created = api.DockerNetworkOutcome{Name: "shop_back", OldRange: netip.MustParsePrefix("172.16.0.0/12"), NewRange: converted.NewRange}
+	connected = api.DockerNetworkOutcome{Name: "shop_default", OldRange: netip.MustParsePrefix("172.18.0.0/16"), NewRange: netip.MustParsePrefix("10.64.0.0/12")}
+	created   = api.DockerNetworkOutcome{Name: "shop_back", Managed: true, OldRange: netip.MustParsePrefix("172.16.0.0/12"), NewRange: connected.NewRange}
 )
 
 func TestSettingMisses(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		value              string
-		converted, created bool
+		connected, created bool
 	}{
 		{"172.16.0.0/12", true, true},
 		{"127.0.0.1,172.16.0.0/12", true, true},
@@ -33,7 +29,7 @@ func TestSettingMisses(t *testing.T) {
 		{"172.16.0.0/255.240.0.0", true, true},
 		{"172.16.0.0-172.31.255.255", true, true},
 		{"172.18.0.0/16", true, false},
-		{"postgres://user:secret@172.18.0.1:5432/db", true, false},
+		{"postgres://user:secret@172.18.0.1:5432/db", false, false},
 		{"172.16.0.0/12,10.0.0.0/24", true, true},
 		{"172.16.0.0/12,10.0.0.0/8", false, false},
 		{`["172.16.0.0/12", "10.64.0.0/12"]`, false, false},
@@ -43,13 +39,13 @@ func TestSettingMisses(t *testing.T) {
 		{"1172.18.0.1", false, false},
 	} {
 		s := setting{ranges: rangesIn(tt.value)}
-		if s.misses(converted) != tt.converted || s.misses(created) != tt.created {
-			t.Errorf("%s misses a converted network: %t, and a created one: %t", tt.value, s.misses(converted), s.misses(created))
+		if s.misses(connected) != tt.connected || s.misses(created) != tt.created {
+			t.Errorf("%s misses a connected network: %t, and a created one: %t", tt.value, s.misses(connected), s.misses(created))
 		}
 	}
 }
 
-func TestOldAddressWarnings(t *testing.T) {
+func TestTrustWarnings(t *testing.T) {
 	t.Parallel()
 	project, err := parseProject([]byte(`name: shop
 services:
@@ -61,23 +57,19 @@ services:
 	if err != nil {
 		t.Fatal(err)
 	}
-	proxy := api.DockerNetworkOutcome{Name: "proxy", Subnet: proxyRange}
-	withRule := converted
-	withRule.FirewallRules = []string{"`ufw allow from 172.16.0.0/12 to any`"}
-	const rest = " covers Docker's addresses of shop_default (172.18.0.0/16), but not the new ones in 10.64.0.0/12"
+	const remote = " covers Docker's addresses of shop_default (172.18.0.0/16), but not the containers of other machines in 10.64.0.0/12"
 	want := []string{
-		"the firewall rule `ufw allow from 172.16.0.0/12 to any`" + rest,
-		"the variable PROXIES of the service app" + rest + "; it still covers the network proxy",
-		"the label sourcerange of the service app" + rest,
-		"the command of the service app" + rest,
+		"the variable PROXIES of the service app covers Docker's addresses of shop_back (172.16.0.0/12), but not the new ones in 10.64.0.0/12",
+		"the variable PROXIES of the service app" + remote,
+		"the command of the service app" + remote,
 	}
-	got, _ := oldAddressWarnings(settingsOfProject(project), []api.DockerNetworkOutcome{withRule, created, proxy})
+	got, _ := trustWarnings(settingsOfProject(project), []api.DockerNetworkOutcome{connected, created})
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	got, _ = oldAddressWarnings(settingsOfProject(project), []api.DockerNetworkOutcome{created})
-	if len(got) != 1 || !strings.Contains(got[0], "PROXIES") {
-		t.Errorf("a new network: %q", got)
+	proxy := api.DockerNetworkOutcome{Name: "proxy", Managed: true, Subnet: proxyRange}
+	if got, _ = trustWarnings(settingsOfProject(project), []api.DockerNetworkOutcome{created, proxy}); len(got) > 0 {
+		t.Errorf("the variable covers the network proxy, but there are warnings: %q", got)
 	}
 }
 

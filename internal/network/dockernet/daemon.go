@@ -72,7 +72,6 @@ var assignedFields = strings.Fields("NetworkID EndpointID Gateway IPAddress IPPr
 func (d daemon) inspect(ctx context.Context, h *host) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	h.chosenSubnets = dockerstate.ChosenSubnets(h.info.DockerRootDir)
 	var existing []container
 	for _, c := range h.containers {
 		switch err := d.inspectContainer(ctx, h.info.DockerRootDir, &c); {

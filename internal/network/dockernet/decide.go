@@ -28,12 +28,17 @@ type decision struct {
 	replacement *replacement
 	// blocked says why a required replacement cannot happen now.
 	blocked blocker
+	// isNew means that Docker lacks the network, and that the agent has not managed it so far.
+	isNew bool
 }
 
 // revertedObstacle is the reason saved in record.Obstacle when the user takes a Docker network out of Stellar.
 const revertedObstacle = "it was returned to Docker"
 
-// connectedObstacle is the reason why a connected network is not converted. It is never saved.
+// plainObstacle is the reason why an existing plain network does not become a managed network.
+const plainObstacle = "it already exists"
+
+// connectedObstacle is the reason why a connected network is not managed. It is never saved.
 const connectedObstacle = "it is a connected network"
 
 // decide determines whether a request requires replacing a Docker network, and what to record about the network. It has
@@ -64,8 +69,8 @@ func decide(q request, all records, c Cluster, h host) decision {
 func decideManage(q request, all records, c Cluster, h host, current network) decision {
 	r, stellar := all.after(q, c), c.Networks[q.spec.Network]
 	wasManaged := all.wanted(c)[r.Name].Name != ""
-	isUnknownExternal := q.spec.External && !current.exists() && !wasManaged
-	if isUnknownExternal && h.info.Swarm.hidesOverlays() {
+	isNew := !current.exists() && !wasManaged
+	if isNew && q.spec.External && h.info.Swarm.hidesOverlays() {
 		// Do not create the network. A local bridge with the same name would hide the Swarm overlay from this machine's containers.
 		r.Obstacle = "it may be a Swarm overlay, which a worker does not list"
 		return decision{record: r}
@@ -75,21 +80,20 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	if r.Obstacle == "" && current.satisfies(requested.managedFor(stellar)) {
 		return decision{record: r}
 	}
-	isPlain := current.exists() && !current.isManaged()
-	if r.Obstacle == "" && isPlain {
-		r.Obstacle = cmp.Or(plainObstacle(h, current, q, r), containerObstacle(h, current, requested.managedFor(stellar), nil).reason)
+	if r.Obstacle == "" && current.exists() && !current.isManaged() {
+		r.Obstacle = plainObstacle
 	}
 	if r.Obstacle == "" {
 		r.Obstacle = addressObstacle(h, c, stellar, current)
 	}
+	if r.Obstacle == "" && isNew {
+		r.Obstacle = firewallObstacle(h, c, r.Name, stellar)
+	}
 	if r.Obstacle != "" {
-		return decision{record: r, replacement: toPlain(q, r, c, h, current)}
+		return decision{record: r, replacement: toPlain(q, r, c, h, current), isNew: isNew}
 	}
 
-	switch {
-	case isPlain:
-		r.Original = current
-	case !current.exists() && !wasManaged:
+	if isNew {
 		r.Original = network{} // Forget the saved settings: they describe a deleted network that had the same name.
 	}
 	if r.Original.exists() {
@@ -97,7 +101,7 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	}
 	targets := []network{requested.managedFor(stellar)}
 	switch {
-	case current.exists() || wasManaged:
+	case !isNew:
 	case q.spec.External:
 		targets = append(targets, targets[0].plainDefault(""))
 	case q.declared.Name != "":
@@ -105,7 +109,7 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 		// unless the compose file sets it. reviewNewNetworks later checks whether dockerd has enabled IPv6.
 		targets[0].EnableIPv6 = q.declared.EnableIPv6
 	}
-	return decision{record: r, replacement: replace(current, targets...)}
+	return decision{record: r, replacement: replace(current, targets...), isNew: isNew}
 }
 
 // toPlain plans the fallback to an ordinary Docker network when Stellar cannot manage the requested network. It returns

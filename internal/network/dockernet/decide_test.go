@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/ipam"
 )
 
 const plainJSON = `{"Id": "aaaa", "Name": "shop_front", "Driver": "bridge", "EnableIPv6": false, "Attachable": true, "Future": {"Size": 9007199254740993},
@@ -20,7 +21,7 @@ const plainJSON = `{"Id": "aaaa", "Name": "shop_front", "Driver": "bridge", "Ena
 "Labels": {"com.docker.compose.project": "shop", "com.docker.compose.network": "front", "com.docker.compose.config-hash": "1f"}}`
 
 // situation holds the inputs of decide. Initially, a compose project is running on a plain network, and
-// `stellar compose up` requests the conversion of that network.
+// `stellar compose up` asks the agent to manage that network.
 type situation struct {
 	request
 	host
@@ -44,10 +45,20 @@ func newSituation(t *testing.T) *situation {
 	return s
 }
 
-// converted changes the situation as if the network had already been converted to a managed network.
+// converted changes the situation as if release 28fd888c had converted the network.
 func (s *situation) converted() {
 	s.saved = record{DockerNetworkSpec: s.spec, Original: s.current}
 	s.current = s.current.managedFor(s.stellar)
+}
+
+// absent changes the situation as if the project had never run.
+func (s *situation) absent() { s.current, s.containers = network{}, nil }
+
+// unfinishedConversion returns a conversion that release 28fd888c has saved, and that the upgraded agent must complete.
+// Every other replacement takes the same steps.
+func (s *situation) unfinishedConversion() *conversion {
+	s.networks[s.current.Name] = s.current
+	return conversionOf([]decision{{replacement: replace(s.current, s.current.managedFor(s.stellar))}}, s.host)
 }
 
 func (s *situation) external() { s.spec.External, s.spec.Labels, s.declared = true, nil, network{} }
@@ -57,6 +68,7 @@ func (s *situation) decide() decision {
 		s.networks[s.current.Name] = s.current
 	}
 	c := Cluster{Networks: map[string]StellarNetwork{s.stellar.Name: s.stellar}, Leases: s.leases}
+	c.Networks[ipam.DefaultNetwork] = StellarNetwork{Prefix: netip.MustParsePrefix("10.64.0.0/12")}
 	return decide(s.request, records{s.saved.Name: s.saved}, c, s.host)
 }
 
@@ -86,7 +98,7 @@ func (d decision) summary() string {
 
 func TestDecide(t *testing.T) {
 	t.Parallel()
-	const ownSubnet, original = "keep: it has its own subnet", "plain 172.18.0.0/16"
+	const exists, original = "keep: it already exists", "plain 172.18.0.0/16"
 	dockerHalf := netip.MustParseAddr("10.64.1.200")
 	revert := func(s *situation) { s.converted(); s.action = api.DockerRevert }
 	release := func(s *situation) { s.converted(); s.action, s.containers = api.DockerRelease, nil }
@@ -95,10 +107,12 @@ func TestDecide(t *testing.T) {
 		change func(*situation)
 		want   string
 	}{
-		{"a running project", func(*situation) {}, "managed"},
-		{"a new project", func(s *situation) { s.current, s.containers = network{}, nil }, "managed"},
+		{"a running project", func(*situation) {}, exists},
+		{"a network without containers", func(s *situation) { s.containers = nil }, exists},
+		{"a reverted network", func(s *situation) { s.saved = record{DockerNetworkSpec: s.spec, Original: s.current} }, exists},
+		{"a new project", (*situation).absent, "managed"},
 		{"a second up", (*situation).converted, "keep"},
-		{"an external network", (*situation).external, "managed"},
+		{"an external network", (*situation).external, exists},
 		{"an unlisted external network on a Swarm worker", func(s *situation) {
 			s.external()
 			s.current, s.info.Swarm = network{}, swarmInfo{LocalNodeState: "active"}
@@ -113,36 +127,30 @@ func TestDecide(t *testing.T) {
 			s.current, s.info.Swarm = network{}, swarmInfo{LocalNodeState: "active"}
 		}, "managed"},
 		{"a new project on a Swarm worker", func(s *situation) { s.current, s.info.Swarm = network{}, swarmInfo{LocalNodeState: "active"} }, "managed"},
-		{"a chosen subnet without a gateway", func(s *situation) { s.current.IPAM.Config[0].Gateway = "" }, ownSubnet},
-		{"a chosen subnet that looks like Docker's", func(s *situation) { s.external(); s.chosenSubnets = map[string]bool{"aaaa": true} }, ownSubnet},
-		{"a restored original", func(s *situation) {
-			s.external()
-			s.chosenSubnets, s.saved = map[string]bool{"aaaa": true}, record{DockerNetworkSpec: s.spec, Original: s.current}
-		}, "managed"},
-		{"a subnet outside the pools", func(s *situation) { s.current.IPAM.Config[0] = pool{Subnet: "10.9.0.0/24", Gateway: "10.9.0.1"} }, ownSubnet},
-		{"a subnet of default-address-pools", func(s *situation) {
-			s.current.IPAM.Config[0], s.info.DefaultAddressPools = pool{Subnet: "10.9.0.0/24", Gateway: "10.9.0.1"}, []addressPool{{"10.9.0.0/16", 24}}
-		}, "managed"},
-		{"IPv6 by daemon.json", func(s *situation) { s.current.EnableIPv6 = new(true) }, "keep: it has IPv6"},
-		{"an option of the network", func(s *situation) { s.current.Options = map[string]string{"icc": "false"} }, "keep: it has the option icc"},
 		{"an option in the file", func(s *situation) { s.spec.Options = map[string]string{"icc": "false"} }, "keep: it has the option icc"},
-		{"a fixed MAC address", func(s *situation) { s.containers[0].endpoints["shop_front"] = endpoint{fixedMAC: "02:11:22:33:44:55"} },
-			"keep: the container db has a fixed MAC address in it, which you chose or an updater copied"},
-		{"a fixed address", func(s *situation) {
-			s.containers[0].endpoints["shop_front"] = endpoint{fixedAddress: netip.MustParseAddr("172.18.0.9")}
-		},
-			"keep: the container db has a fixed address in it"},
-		{"unreadable settings", func(s *situation) { s.containers[0].unreadable = errors.New("denied") },
-			"keep: the agent cannot read the settings of the container db: denied"},
-		{"a sidecar with --rm", func(s *situation) {
+		{"revert with a fixed address", func(s *situation) {
+			revert(s)
+			s.containers[0].endpoints["shop_front"] = endpoint{fixedAddress: dockerHalf}
+		}, "blocked: the container db has a fixed address in it"},
+		{"revert with unreadable settings", func(s *situation) { revert(s); s.containers[0].unreadable = errors.New("denied") },
+			"blocked: the agent cannot read the settings of the container db: denied"},
+		{"revert with a sidecar with --rm", func(s *situation) {
+			revert(s)
 			s.containers = append(s.containers, container{id: "shell", name: "shell", networkMode: "container:db", running: true, autoRemove: true})
-		}, "keep: the container shell was started with --rm, so a restart would remove it"},
-		{"a lease of nerdctl in Docker's half", func(s *situation) { s.leases = []Lease{{Addr: dockerHalf, Container: "other"}} },
+		}, "blocked: the container shell was started with --rm, so a restart would remove it"},
+		{"a lease of nerdctl in Docker's half", func(s *situation) { s.absent(); s.leases = []Lease{{Addr: dockerHalf, Container: "other"}} },
 			"keep: another container has 10.64.1.200, in the half of this machine's subnet that Docker needs"},
-		{"a lease of a member in Docker's half", func(s *situation) { s.leases = []Lease{{Addr: dockerHalf, Container: "db", Docker: true}} }, "managed"},
-		{"an overlapping network", func(s *situation) { s.networks["other"] = defaultNetwork("other").managedFor(s.stellar) },
+		{"a lease of a member in Docker's half", func(s *situation) {
+			s.converted()
+			s.stellar.Internal, s.leases = true, []Lease{{Addr: dockerHalf, Container: "db", Docker: true}}
+		}, "managed"},
+		{"an overlapping network", func(s *situation) { s.absent(); s.networks["other"] = defaultNetwork("other").managedFor(s.stellar) },
 			"keep: Docker's network other has addresses in 10.64.0.0/20"},
-		{"an earlier failure", func(s *situation) { s.saved.DockerNetworkSpec = s.spec; s.saved.Obstacle = "Docker cannot create it" }, "managed"},
+		{"an earlier failure", func(s *situation) {
+			s.absent()
+			s.saved.DockerNetworkSpec = s.spec
+			s.saved.Obstacle = "Docker cannot create it"
+		}, "managed"},
 		{"the owner's obstacle binds a guest", func(s *situation) {
 			s.saved = record{DockerNetworkSpec: s.spec, ObstacleProject: "shop"}
 			s.saved.Obstacle = "a label"
@@ -153,16 +161,16 @@ func TestDecide(t *testing.T) {
 			s.saved.Obstacle = "a label"
 		}, "keep: a label"},
 		{"the owner lifts its obstacle", func(s *situation) {
+			s.absent()
 			s.saved = record{DockerNetworkSpec: s.spec, ObstacleProject: "shop"}
 			s.saved.Obstacle = "a label"
 		}, "managed"},
-		{"a subnet that another project has chosen", func(s *situation) {
-			s.current.Labels[composeProjectLabel], s.chosenSubnets = "other", map[string]bool{"aaaa": true}
-		}, ownSubnet},
-		{"compose run --rm", func(s *situation) {
+		{"revert during compose run --rm", func(s *situation) {
+			revert(s)
 			s.containers[0].autoRemove, s.containers[0].labels = true, map[string]string{"com.docker.compose.oneoff": "True"}
 		}, "blocked: the one-off container db is still running"},
-		{"a sidecar of a stopped container", func(s *situation) {
+		{"revert with a sidecar of a stopped container", func(s *situation) {
+			revert(s)
 			s.containers[0].running = false
 			s.containers = append(s.containers, container{id: "side", name: "side", networkMode: "container:db", running: true})
 		}, "blocked: the container side could not start again while db is stopped"},
@@ -196,6 +204,8 @@ func TestDecide(t *testing.T) {
 func TestUnknownFieldsSurvive(t *testing.T) {
 	t.Parallel()
 	s, disk := newSituation(t), store{dir: t.TempDir()}
+	s.converted()
+	s.stellar.Internal = true // The managed network must be replaced.
 	d := s.decide()
 	_, firstErr := disk.load()
 	saveErr := disk.update(func(all records) { all["shop_front"] = d.record })

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/linux/firewall"
 )
 
 // host is a snapshot of the local Docker daemon's networks and containers.
@@ -13,9 +15,10 @@ type host struct {
 	containers []container        // running or not, sorted by name
 	info       daemonInfo
 
-	// Keeper.decideAll fills in the remaining fields only if a network may have to be replaced.
-	chosenSubnets map[string]bool // the IDs of the networks that were created with an explicit subnet
-	routes        []netip.Prefix  // the destinations of the routes that other programs have added
+	// Keeper.decideAll fills in the remaining fields only if a decision depends on them.
+	routes      []netip.Prefix // the destinations of the routes that other programs have added
+	firewall    firewall.Ruleset
+	firewallErr error // why firewall may lack some of the host's rules
 }
 
 // daemonInfo holds the fields of `docker info` that this package uses.

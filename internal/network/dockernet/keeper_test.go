@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -121,12 +122,27 @@ func (b *keeperBed) manage(k *Keeper, name string, dryRun bool, progress func(st
 	return k.Convert(ctx, api.DockerConversion{Action: api.DockerManage, DryRun: dryRun, Networks: []api.DockerNetworkSpec{{Name: name, Network: name}}}, progress)
 }
 
-// stall converts shop, and returns once Docker has refused to restore it. The channel gets the call's result.
+func (b *keeperBed) revert(k *Keeper, name string, progress func(string)) (api.DockerConversionResult, error) {
+	ctx, cancel := context.WithTimeout(b.t.Context(), 2*wait.Timeout)
+	defer cancel()
+	return k.Convert(ctx, api.DockerConversion{Action: api.DockerRevert, Networks: []api.DockerNetworkSpec{{Name: name}}}, progress)
+}
+
+// startManaged turns the fake dockerd's networks into managed networks. Call it before run.
+func (b *keeperBed) startManaged() {
+	b.cluster.Bridges = map[string]string{}
+	for name, n := range b.networks {
+		b.networks[name] = n.managedFor(b.cluster.Networks[name])
+		b.cluster.Bridges[dockerstate.BridgeName(name)] = name
+	}
+}
+
+// stall reverts shop, and returns once Docker has refused to restore it. The channel gets the call's result.
 func (b *keeperBed) stall(k *Keeper) <-chan string {
 	b.locked(func() { b.refused = "shop" })
 	hinted, result := make(chan struct{}, 1), make(chan string, 1)
 	go func() {
-		result <- fmt.Sprint(b.manage(k, "shop", false, func(message string) {
+		result <- fmt.Sprint(b.revert(k, "shop", func(message string) {
 			if strings.Contains(message, restartHint()) {
 				hinted <- struct{}{}
 			}
@@ -146,6 +162,7 @@ func TestStalledConversion(t *testing.T) {
 		t.Run(fmt.Sprint("restart=", restart), func(t *testing.T) {
 			t.Parallel()
 			b := newKeeperBed(t)
+			b.startManaged()
 			k, stop := b.run()
 			result := b.stall(k)
 			if _, err := b.manage(k, "blog", true, func(string) {}); err != nil {
@@ -158,10 +175,10 @@ func TestStalledConversion(t *testing.T) {
 				stop()
 				k, _ = b.run()
 			}
-			// A conversion of wiki would remove that network, although Docker may be unable to create any network.
+			// A revert of wiki would remove that network, although Docker may be unable to create any network.
 			for _, name := range []string{"shop", "wiki"} {
-				if _, err := b.manage(k, name, false, func(string) {}); api.CodeOf(err) != api.CodeConflict {
-					t.Errorf("a conversion of %s: got %v, want a conflict", name, err)
+				if _, err := b.revert(k, name, func(string) {}); api.CodeOf(err) != api.CodeConflict {
+					t.Errorf("a revert of %s: got %v, want a conflict", name, err)
 				}
 			}
 			k.Await(t.Context(), "")

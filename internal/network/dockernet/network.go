@@ -22,9 +22,6 @@ const (
 	// placeholderLabel marks a dummy network that keeps the ID of a replaced network usable; see placeholderFor. The
 	// label's value is the name of the replaced network.
 	placeholderLabel = "stellar.io/placeholder-for"
-	// secondInterfaceLabel lets a user opt a Docker network out of conversion. The network stays as it is, so its
-	// containers need a second interface to reach the cluster.
-	secondInterfaceLabel = "stellar.io/second-interface"
 
 	composeProjectLabel = "com.docker.compose.project"
 	composeNetworkLabel = "com.docker.compose.network"

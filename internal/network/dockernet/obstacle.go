@@ -3,7 +3,6 @@ package dockernet
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -11,7 +10,7 @@ import (
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
-// An obstacle is a reason why a Docker network cannot be converted, worded to follow "because".
+// An obstacle is a reason why a Docker network cannot be managed, worded to follow "because".
 // Each function in this file returns "" if it finds none.
 
 // portableOptions are the bridge options that keep their meaning in a managed network.
@@ -31,48 +30,6 @@ func settingsObstacle(n network) string {
 		return "it has the option " + slices.Min(slices.Collect(maps.Keys(others)))
 	}
 	return ""
-}
-
-// plainObstacle returns the reason why the ordinary Docker network n cannot become a Stellar-managed network. It looks
-// for choices of the user that the conversion would override, such as a custom subnet.
-func plainObstacle(h host, n network, q request, r record) string {
-	if obstacle := settingsObstacle(n); obstacle != "" {
-		return obstacle
-	}
-	// The compose file does not describe a network that was created outside the project. For such a network, check the
-	// settings that Docker reports.
-	createdOutsideProject := q.project() != "" && q.project() != n.Labels[composeProjectLabel]
-	foreign := q.spec.External || createdOutsideProject
-	if foreign && n.Labels[secondInterfaceLabel] == "true" {
-		return "it has the label " + secondInterfaceLabel
-	}
-	// A subnet that the user chose prevents the conversion. But the agent also sets an explicit subnet when it undoes a
-	// conversion and restores the original network. Do not mistake that subnet for the user's choice.
-	restored := r.Original.exists() && r.Original.subnet() == n.subnet()
-	hasExplicitSubnet := foreign && h.chosenSubnets[n.ID]
-	chosen := hasExplicitSubnet || !looksPickedByDocker(h, n)
-	if chosen && !restored {
-		return "it has its own subnet"
-	}
-	return ""
-}
-
-// builtinPools are the address pools that dockerd uses if default-address-pools is not configured.
-var builtinPools = []addressPool{{"172.16.0.0/12", 16}, {"192.168.0.0/16", 20}}
-
-// looksPickedByDocker reports whether Docker could have picked the network's addresses by itself.
-func looksPickedByDocker(h host, n network) bool {
-	if len(n.IPAM.Config) != 1 {
-		return false
-	}
-	p, subnet := n.IPAM.Config[0], n.subnet()
-	if p.IPRange != "" || len(p.AuxiliaryAddresses) > 0 || p.Gateway != subnet.Addr().Next().String() {
-		return false
-	}
-	return slices.ContainsFunc(slices.Concat(h.info.DefaultAddressPools, builtinPools), func(p addressPool) bool {
-		base, err := netip.ParsePrefix(p.Base)
-		return err == nil && base.Contains(subnet.Addr()) && p.Size == subnet.Bits()
-	})
 }
 
 // daemonObstacle names a dockerd setting that prevents other machines from reaching Docker's containers.
@@ -156,10 +113,6 @@ func containerObstacle(h host, current, target network, replaceableMACs []string
 
 // temporaryObstacle says why one of the network's running containers cannot be restarted right now, if that is so. An
 // example is an unfinished `compose run --rm`.
-//
-// After a permanent obstacle, `stellar compose up` can fall back to connecting the network without converting it. A
-// temporary obstacle makes the conversion fail instead, so that the user can retry later. The fallback would be wrong
-// here, because it would stay in effect after the obstacle has gone.
 func temporaryObstacle(h host, current network) blocker {
 	for _, c := range h.affected(current) {
 		if !c.running {

@@ -13,7 +13,8 @@ func TestRemovedContainerFailsConversion(t *testing.T) {
 	t.Parallel()
 	for _, ran := range []bool{true, false} {
 		s := newSituation(t)
-		s.containers[0].running = ran
+		s.converted()
+		s.action, s.containers[0].running = api.DockerRevert, ran
 		d := s.decide()
 		c := conversionOf([]decision{d}, s.host)
 		if got := c.failureMessages(s.host, s.host); len(got) > 0 {

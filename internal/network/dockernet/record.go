@@ -17,7 +17,7 @@ type record struct {
 	// UsedAsExternal means that some project declares the network as external, so the network must survive
 	// `compose down`.
 	UsedAsExternal bool `json:"usedAsExternal,omitempty"`
-	// Original is the plain network as Docker described it before its conversion.
+	// Original is the plain network as Docker described it before release 28fd888c, or an earlier one, converted it.
 	Original network `json:"original,omitzero"`
 	// FailedStarts holds an error message for each container that a conversion could not restart, by container ID.
 	FailedStarts map[string]string `json:"failedStarts,omitempty"`

@@ -28,61 +28,38 @@ func (k *Keeper) Renumberings(ctx context.Context) (changes []firewall.Renumberi
 	}
 	for _, name := range slices.Sorted(maps.Keys(h.networks)) {
 		if n := h.networks[name]; n.isManaged() && len(h.members(n)) > 0 {
-			changes = append(changes, renumbering(k.store.records()[name].Original, n, cluster, h))
+			changes = append(changes, renumbering(k.store.records()[name].Original, n, h))
 		}
 	}
 	return changes, nil
 }
 
-// predictRenumberings adds the expected address changes to the outcomes of a dry run. It also lists the firewall rules
-// that would stop matching. outcomes[i] must belong to decisions[i].
-func (k *Keeper) predictRenumberings(ctx context.Context, decisions []decision, h host, outcomes []api.DockerNetworkOutcome) error {
-	var changes []firewall.Renumbering
-	for i, d := range decisions {
-		r := d.replacement
-		if r == nil || !r.target().isManaged() || r.From.subnet() == r.target().subnet() {
+// predictRanges sets OldRange and NewRange in the outcomes of a dry run, for each network that is about to join the
+// cluster. The three lists have the same order.
+func (k *Keeper) predictRanges(requests []request, decisions []decision, h host, outcomes []api.DockerNetworkOutcome) error {
+	for i, q := range requests {
+		current := h.networks[q.spec.Name]
+		isPlain := current.exists() && !current.isManaged() && decisions[i].record.Obstacle != connectedObstacle
+		wouldGetPoolSubnet := decisions[i].isNew && q.spec.Obstacle == ""
+		joins := isPlain || wouldGetPoolSubnet
+		if q.action != api.DockerManage || !joins {
 			continue
 		}
 		cluster, err := k.cfg.Cluster()
 		if err != nil {
 			return err
 		}
-		old := d.record.Original
-		if r.From.exists() {
-			old = r.From
-		}
-		change := renumbering(old, r.target(), cluster, h)
-		outcomes[i].OldRange, outcomes[i].NewRange = change.Old.Subnet, change.New.Subnet
-		changes = append(changes, change)
+		outcomes[i].OldRange = cmp.Or(current.subnet(), h.firstPool().prefix())
+		outcomes[i].NewRange = cmp.Or(cluster.Networks[q.spec.Network].Prefix, cluster.Networks[ipam.DefaultNetwork].Prefix)
 	}
-	if len(changes) == 0 {
-		return nil
-	}
-	// Firewall returns partial results on an error. Use them, and return the error afterwards.
-	rules, err := k.cfg.Firewall(ctx)
-	for _, rule := range rules.Outdated(changes) {
-		for i := range outcomes {
-			if slices.Contains(rule.Networks, outcomes[i].Name) {
-				outcomes[i].FirewallRules = append(outcomes[i].FirewallRules, rule.Description)
-			}
-		}
-	}
-	return err
+	return nil
 }
 
 // renumbering describes how addresses change when a Stellar-managed network replaces the old network.
-func renumbering(old, managed network, c Cluster, h host) firewall.Renumbering {
+func renumbering(old, managed network, h host) firewall.Renumbering {
 	change := firewall.Renumbering{Network: managed.Name, Old: old.segment(), New: managed.segment()}
-	if change.New.Subnet == unassigned {
-		// The new subnet is not allocated yet, so use the cluster's whole range.
-		change.New.Subnet, change.New.Gateway = c.Networks[ipam.DefaultNetwork].Prefix, netip.Addr{}
-	}
 	if !change.Old.Subnet.IsValid() {
-		// There is no old subnet, so use Docker's first address pool.
-		pool := slices.Concat(h.info.DefaultAddressPools, builtinPools)[0]
-		// The ParsePrefix error is safe to ignore, because dockerd validates its pools.
-		change.Old.Subnet, _ = netip.ParsePrefix(pool.Base)
-		change.OldIsShared = true
+		change.Old.Subnet, change.OldIsShared = h.firstPool().prefix(), true
 	}
 	for name, other := range h.networks {
 		// Check whether Docker has given the old addresses to another network.

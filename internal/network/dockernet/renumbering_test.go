@@ -3,8 +3,6 @@ package dockernet
 import (
 	"net/netip"
 	"testing"
-
-	"stellar.io/stellar/ipam"
 )
 
 func TestRenumbering(t *testing.T) {
@@ -14,7 +12,6 @@ func TestRenumbering(t *testing.T) {
 		n.ID, n.IPAM.Config = "0123456789abcdef", []pool{{Subnet: subnet}}
 		return n
 	}
-	cluster := Cluster{Networks: map[string]StellarNetwork{ipam.DefaultNetwork: {Prefix: netip.MustParsePrefix("10.64.0.0/12")}}}
 	original := plain("shop", "172.18.0.0/16")
 	assigned := StellarNetwork{Subnet: netip.MustParsePrefix("10.79.240.0/24"), Prefix: netip.MustParsePrefix("10.79.240.0/20")}
 	for _, tt := range []struct {
@@ -26,12 +23,11 @@ func TestRenumbering(t *testing.T) {
 		wantShared       bool
 	}{
 		{"a conversion", original, assigned, host{networks: map[string]network{"shop": original}}, "172.18.0.0/16", "10.79.240.0/20", false},
-		{"no subnet yet", original, StellarNetwork{Subnet: unassigned, Prefix: unassigned}, host{}, "172.18.0.0/16", "10.64.0.0/12", false},
 		{"the subnet is used again", original, assigned, host{networks: map[string]network{"next": plain("next", "172.18.0.0/16")}}, "172.18.0.0/16", "10.79.240.0/20", true},
 		{"no original", network{}, assigned, host{}, "172.16.0.0/12", "10.79.240.0/20", true},
 		{"the user's pool", network{}, assigned, host{info: daemonInfo{DefaultAddressPools: []addressPool{{"10.200.0.0/16", 24}}}}, "10.200.0.0/16", "10.79.240.0/20", true},
 	} {
-		got := renumbering(tt.old, defaultNetwork("shop").managedFor(tt.stellar), cluster, tt.host)
+		got := renumbering(tt.old, defaultNetwork("shop").managedFor(tt.stellar), tt.host)
 		if got.Old.Subnet.String() != tt.wantOld || got.New.Subnet.String() != tt.wantNew || got.OldIsShared != tt.wantShared {
 			t.Errorf("%s: %+v", tt.name, got)
 		}

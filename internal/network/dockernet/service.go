@@ -25,10 +25,7 @@ func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progres
 		if call.DryRun {
 			run.conversion = conversionOf(run.decisions, run.before)
 			result = run.result(predicted(run.decisions, run.before))
-			if err := k.predictRenumberings(ctx, run.decisions, run.before, result.Networks); err != nil {
-				progress("cannot tell whether all firewall rules cover the new addresses: " + err.Error())
-			}
-			return result, nil
+			return result, k.predictRanges(run.requests, run.decisions, run.before, result.Networks)
 		}
 		defer k.Changed() // Recheck the networks afterwards: the conversion may have fixed reported problems.
 		earlier := k.stalled.Load()
@@ -215,7 +212,8 @@ func requestsOf(call api.DockerConversion, h host) (requests []request, err erro
 	return requests, nil
 }
 
-// decideAll decides each request. It inspects the containers only if a network may have to be replaced.
+// decideAll decides each request. It inspects the containers only if a network may have to be replaced, and reads the
+// firewall only if a new network may be managed.
 func (k *Keeper) decideAll(ctx context.Context, requests []request, c Cluster, h *host) (decisions []decision, err error) {
 	if err := k.daemon.readInfo(ctx, h); err != nil {
 		return nil, err
@@ -227,11 +225,18 @@ func (k *Keeper) decideAll(ctx context.Context, requests []request, c Cluster, h
 		return decisions
 	}
 	decisions = each()
-	if !slices.ContainsFunc(decisions, func(d decision) bool { return d.replacement != nil && d.replacement.From.exists() }) {
+	replaces := slices.ContainsFunc(decisions, func(d decision) bool { return d.replacement != nil && d.replacement.From.exists() })
+	managesNew := slices.ContainsFunc(decisions, func(d decision) bool { return d.isNew && d.record.Obstacle == "" })
+	if !replaces && !managesNew {
 		return decisions, nil
 	}
-	if err := k.daemon.inspect(ctx, h); err != nil {
-		return nil, err
+	if replaces {
+		if err := k.daemon.inspect(ctx, h); err != nil {
+			return nil, err
+		}
+	}
+	if managesNew {
+		h.firewall, h.firewallErr = k.cfg.Firewall(ctx)
 	}
 	if h.routes, err = k.cfg.Routes(); err != nil {
 		return nil, err

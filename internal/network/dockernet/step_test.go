@@ -43,7 +43,7 @@ func (h *host) simulate(s step, serial int) {
 // step fail once. The conversion is read back from JSON before each step, as after a crash.
 func transcript(t *testing.T, s *situation, rejected []string) string {
 	t.Helper()
-	c := conversionOf([]decision{s.decide()}, s.host)
+	c := s.unfinishedConversion()
 	var lines []string
 	for len(lines) < 50 {
 		saved, err := json.Marshal(c)
@@ -126,7 +126,7 @@ func TestLateContainer(t *testing.T) {
 	t.Parallel()
 	for autoRemove, want := range map[bool]string{false: "[stop late]", true: "[start db]"} {
 		s := newSituation(t)
-		c := conversionOf([]decision{s.decide()}, s.host)
+		c := s.unfinishedConversion()
 		s.simulate(c.next(s.host)[0], 0)
 		s.containers = append(s.containers, container{id: "late", name: "late", running: true, autoRemove: autoRemove, endpoints: s.containers[0].endpoints})
 		if !c.lacksMembers(s.host) {
@@ -144,7 +144,7 @@ func TestLateContainer(t *testing.T) {
 func TestLateNetwork(t *testing.T) {
 	t.Parallel()
 	s := newSituation(t)
-	c := conversionOf([]decision{s.decide()}, s.host)
+	c := s.unfinishedConversion()
 	s.simulate(c.next(s.host)[0], 0)
 	s.simulate(step{action: create, network: defaultNetwork("shop_front")}, 1)
 	c.reviewNewNetworks(s.host)
