@@ -67,6 +67,9 @@ type ServiceInstance struct {
 	// PlainEngine means that the container is attached only to ordinary Docker or nerdctl networks. Other machines
 	// cannot reach these networks.
 	PlainEngine bool `json:"plainEngine,omitempty"`
+	// Stateless means that the container is known to have no mount that keeps data. It may be unset if the node has
+	// a record of the project, whose list Volumes has that fact. An older agent never sets it.
+	Stateless bool `json:"stateless,omitempty"`
 
 	ExposedPorts   []string        `json:"exposedPorts"`   // such as 80/tcp
 	PublishedPorts []PublishedPort `json:"publishedPorts"` // the ports that the container publishes on its own node

@@ -26,7 +26,7 @@ func fromServiceInstance(s api.ServiceInstance) *stellarv1.ServiceInstance {
 		Project: text(s.Project), Service: text(s.Service), Node: text(s.Node), Local: s.Local,
 		Name: text(s.Name), Namespace: text(s.Namespace), Container: text(s.Container),
 		State: string(s.State), Health: string(s.Health), ExitCode: int32(s.ExitCode), Since: stamp(s.Since), Reason: text(s.Reason), Copy: string(s.Copy),
-		Networks: Each(s.Networks, text), PlainEngine: s.PlainEngine,
+		Networks: Each(s.Networks, text), PlainEngine: s.PlainEngine, Stateless: s.Stateless,
 		ExposedPorts: Each(s.ExposedPorts, text), PublishedPorts: Each(s.PublishedPorts, fromPort), ForwardedPorts: Each(s.ForwardedPorts, FromPortForward),
 	}
 	if s.Problem != nil {
@@ -41,7 +41,7 @@ func toServiceInstance(m *stellarv1.ServiceInstance) api.ServiceInstance {
 		Name: m.GetName(), Namespace: m.GetNamespace(), Container: m.GetContainer(),
 		State: api.ServiceState(m.GetState()), Health: api.ServiceHealth(m.GetHealth()), ExitCode: int(m.GetExitCode()),
 		Since: moment(m.GetSince()), Reason: m.GetReason(), Copy: api.ServiceCopy(m.GetCopy()),
-		Networks: Each(m.GetNetworks(), text), PlainEngine: m.GetPlainEngine(),
+		Networks: Each(m.GetNetworks(), text), PlainEngine: m.GetPlainEngine(), Stateless: m.GetStateless(),
 		ExposedPorts: Each(m.GetExposedPorts(), text), PublishedPorts: Each(m.GetPublishedPorts(), toPort), ForwardedPorts: Each(m.GetForwardedPorts(), ToPortForward),
 	}
 	if m.GetProblem() != nil {

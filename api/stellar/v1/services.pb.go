@@ -655,7 +655,9 @@ type ServiceInstance struct {
 	PublishedPorts []*PublishedPort `protobuf:"bytes,17,rep,name=published_ports,json=publishedPorts,proto3" json:"published_ports,omitempty"`
 	ForwardedPorts []*PortForward   `protobuf:"bytes,18,rep,name=forwarded_ports,json=forwardedPorts,proto3" json:"forwarded_ports,omitempty"`
 	// Set for a crashed, restarting, unhealthy or stray instance.
-	Problem       *CheckFinding `protobuf:"bytes,19,opt,name=problem,proto3" json:"problem,omitempty"`
+	Problem *CheckFinding `protobuf:"bytes,19,opt,name=problem,proto3" json:"problem,omitempty"`
+	// The container is known to have no mount that keeps data.
+	Stateless     bool `protobuf:"varint,20,opt,name=stateless,proto3" json:"stateless,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -823,6 +825,13 @@ func (x *ServiceInstance) GetProblem() *CheckFinding {
 	return nil
 }
 
+func (x *ServiceInstance) GetStateless() bool {
+	if x != nil {
+		return x.Stateless
+	}
+	return false
+}
+
 var File_stellar_v1_services_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_services_proto_rawDesc = "" +
@@ -875,7 +884,7 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\x05state\x18\b \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\t \x01(\tR\x06reason\x12@\n" +
 	"\x0fforwarded_ports\x18\n" +
-	" \x03(\v2\x17.stellar.v1.PortForwardR\x0eforwardedPorts\"\x86\x05\n" +
+	" \x03(\v2\x17.stellar.v1.PortForwardR\x0eforwardedPorts\"\xa4\x05\n" +
 	"\x0fServiceInstance\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
@@ -896,7 +905,8 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\rexposed_ports\x18\x10 \x03(\tR\fexposedPorts\x12B\n" +
 	"\x0fpublished_ports\x18\x11 \x03(\v2\x19.stellar.v1.PublishedPortR\x0epublishedPorts\x12@\n" +
 	"\x0fforwarded_ports\x18\x12 \x03(\v2\x17.stellar.v1.PortForwardR\x0eforwardedPorts\x122\n" +
-	"\aproblem\x18\x13 \x01(\v2\x18.stellar.v1.CheckFindingR\aproblem2\x9e\x02\n" +
+	"\aproblem\x18\x13 \x01(\v2\x18.stellar.v1.CheckFindingR\aproblem\x12\x1c\n" +
+	"\tstateless\x18\x14 \x01(\bR\tstateless2\x9e\x02\n" +
 	"\bServices\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.ServicesListRequest\x1a .stellar.v1.ServicesListResponse\x12^\n" +
 	"\vAddExternal\x12&.stellar.v1.ServicesAddExternalRequest\x1a'.stellar.v1.ServicesAddExternalResponse\x12g\n" +

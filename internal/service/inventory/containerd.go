@@ -63,6 +63,7 @@ func fromContainerd(record *events.Container) Container {
 		Key: record.Key, Status: containerdStatus(record), Name: cmp.Or(label(nerdctlstate.Name), record.ID),
 		Image: record.Image, Created: record.Created, Labels: record.Labels, PlainEngine: record.CNI && !declines(label(labels.Network)),
 	}
+	c.Stateless = len(record.WritableMounts) == 0
 	c.Project, c.Service = nerdctlstate.ComposeService(label)
 	var exposed map[string]struct{}
 	// If the label is missing, Unmarshal fails and the port list stays empty.

@@ -93,6 +93,9 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 		details.StoppedByUser = details.StoppedByUser && !s.DockerHealth.ExitedByItself(listed.ID, details.Started)
 		c.Created = cmp.Or(details.Created, c.Created) // The listing's time is only precise to a second.
 		c.Status = dockerStatus(listed, details, time.Now())
+		if c.Service != "" && !s.projects.Project(c.Project).Recorded {
+			c.Stateless = dockerstate.IsStateless(dataRoot, listed.ID)
+		}
 		c.Aliases, c.ExposedPorts, c.PublishedPorts = details.Aliases, details.ExposedPorts, endpoints.DescribePorts(details.Ports, nil)
 		list = append(list, s.complete(c))
 	}

@@ -42,6 +42,9 @@ type Container struct {
 	// Treat the values as confidential, because they can contain secrets.
 	Labels map[string]string
 	Stray  bool
+	// Stateless is true if the container is known to have no mount that keeps data. For Docker, the mounts are read
+	// only if the project has no record, which would list its volumes.
+	Stateless bool
 
 	NetworkOf   string                // the ID of the container whose network namespace this sidecar shares
 	Networks    []string              // the container's Stellar networks, sorted; set even while it is stopped

@@ -105,7 +105,7 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 		items = append(items, api.ServiceInstance{
 			Project: c.Project, Service: c.Service, Name: c.Name, Namespace: c.Namespace, Container: c.ID,
 			State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: c.Reason, Copy: copyOf(c, projects, placements),
-			Networks: c.Networks, PlainEngine: c.PlainEngine,
+			Networks: c.Networks, PlainEngine: c.PlainEngine, Stateless: c.Stateless,
 			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: forwardedTo(c, p.Subnet.Node, directory),
 		})
 	}
