@@ -40,12 +40,16 @@ type ProjectDown struct {
 type Placement struct {
 	Project string `json:"project"`
 	Node    string `json:"node,omitempty"`
+	NodeID  string `json:"nodeId,omitempty"`
 	Local   bool   `json:"local,omitempty"` // Node is the node that answered the request
 	// Recorded is false if the node has no record of the project, for example because an earlier release started it.
 	// Services is then inferred from Running.
 	Recorded bool `json:"recorded,omitempty"`
 	Joined   bool `json:"joined,omitempty"` // the project is, or was, on other nodes too
 	Up       bool `json:"up,omitempty"`     // the node holds a subnet of one of the project's networks
+	// JoinedWith holds the IDs of the nodes with which this node has made the project one. It is empty if an earlier
+	// release has split the project.
+	JoinedWith []string `json:"joinedWith,omitempty"`
 
 	Services []string `json:"services,omitempty"` // the services assigned to the node, running or not
 	Named    []string `json:"named,omitempty"`    // the services that the user named explicitly
@@ -87,6 +91,8 @@ type PlacementChange struct {
 	Project string
 	Replace bool // clear the recorded services before applying Add
 	Joined  bool // mark the project as joined; false leaves the mark unchanged
+	// JoinedWith lists the node IDs to add to Placement.JoinedWith. An older agent ignores it, and joins as it always has.
+	JoinedWith []string
 	// Add lists the services to assign to this node. Named lists the services in Add that the user named explicitly, and
 	// Volumes lists the services that keep data in a volume. The three lists are added to Placement.Services, Placement.Named
 	// and Placement.Volumes respectively.

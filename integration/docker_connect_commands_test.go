@@ -171,9 +171,9 @@ func (c dockerConsole) keepsNamesakesApart(server dockerConsole) {
 	const file = composeServer + "services: {ui: {<<: *server}}\nnetworks: {default: {name: tools, external: true}}"
 	here, there := dockerConsole{c.dockerBed, c.project("panel", file)}, dockerConsole{server.dockerBed, server.project("panel", file)}
 	there.types("docker network create tools; docker compose up -d; stellar docker connect tools", 0)
-	refusal := here.types("docker network create tools; docker compose up -d; stellar compose up -d", 7, "to keep unrelated projects apart")
+	here.types("docker network create tools; docker compose up -d", 0)
 	here.types("stellar docker connect tools --dry-run", 0, "these names in the network tools: panel-ui-1, ui;")
-	here.followsHint(refusal, "stellar docker connect")
+	here.types("stellar docker connect tools --yes", 0)
 	for _, machine := range []dockerConsole{here, there, here} {
 		machine.types("stellar compose up -d", 0, "stay apart")
 	}

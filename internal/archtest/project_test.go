@@ -90,8 +90,8 @@ func blindQuestions(file *ast.File) (places []token.Pos) {
 // Before you add a method, check that it is not a getter from which callers would build a rule of their own, such as
 // "has this machine joined?" or "is the project up elsewhere?".
 var projectMethods = []string{
-	"AcceptingJoin", "Change", "Connect", "ContainerVerdict", "CopiesOf", "ExternalNamesake", "FirstRecord", "Has", "HomeOf",
-	"IsActive", "IsFirstJoin", "JoinsByNetwork", "MarksJoin", "MayShareNetworks", "MaySplit", "Members", "NeedsJoin",
+	"Acceptance", "AcceptingJoin", "Change", "Connect", "ContainerVerdict", "CopiesOf", "ExternalNamesake", "FirstRecord", "Has", "HomeOf",
+	"IsActive", "IsFirstJoin", "MarksJoin", "MayShareNetworks", "MaySplit", "Members", "NeedsJoin",
 	"OnlyElsewhere", "OnlyGuestsElsewhere", "Peers", "RecordPredatesSplit", "Split", "StoppedDataOn", "Verdict", "WantsReplicaOn",
 }
 

@@ -53,7 +53,7 @@ func (b *Backend) namesakeNotes(p *parts) []string {
 // forTarget returns the directory in which to look up the target of d.asker; see withoutNamesakes. Only the asker's own
 // node knows which names are reserved there.
 func (b *Backend) forTarget(d directory, p *parts, typed string) (directory, error) {
-	if local := p.LocalNames(); local == nil || len(local.Connected) == 0 || d.asker.node != b.id.ID {
+	if local := p.LocalNames(); local == nil || len(local.Containers) == 0 || d.asker.node != b.id.ID {
 		return d, nil
 	}
 	reserved, ok := b.nameInventory(p).Reserved(typed, d.asker.address)

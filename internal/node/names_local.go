@@ -28,30 +28,61 @@ func (n *Node) localNames() *zone.Local {
 		}
 		return false
 	})
-	if len(connections) == 0 {
-		return &zone.Local{Node: n.id.ID}
-	}
-	containers, ok := p.Containerd.DockerNames()
-	if !ok {
-		return nil
-	}
 	local := &zone.Local{Node: n.id.ID, Connected: slices.Compact(slices.Sorted(maps.Values(connections)))}
-	for _, names := range containers {
-		if c := localDockerContainer(names, connections); len(c.Networks) > 0 {
-			local.Containers = append(local.Containers, c)
+	endpoints := p.Agent.EndpointsWith(func(e *agent.Endpoint) bool {
+		return e.NamesKnown && e.ConnectedNetwork == "" && (e.Names.Project != "" || slices.Contains(local.Connected, e.Network))
+	})
+	if len(connections) > 0 || slices.ContainsFunc(endpoints, isDockerEndpoint) {
+		containers, ok := p.Containerd.DockerNames()
+		if !ok {
+			return nil
+		}
+		for _, names := range containers {
+			c := localDockerContainer(names, connections)
+			matters := c.Project != "" || len(connections) > 0
+			if matters && len(c.Networks) > 0 {
+				local.Containers = append(local.Containers, c)
+			}
 		}
 	}
-	// Containers of other engines can be in a connected network too.
-	for _, e := range p.Agent.EndpointsWith(func(e *agent.Endpoint) bool {
-		return e.NamesKnown && e.ConnectedNetwork == "" && slices.Contains(local.Connected, e.Network)
-	}) {
-		local.Containers = append(local.Containers, localEndpoint(&e))
-	}
+	servicesOf := func(project string) []string { return p.Networks.Projects().Project(project).Services }
+	local.Containers = append(local.Containers, localEndpoints(endpoints, local.Connected, servicesOf)...)
 	return local
 }
 
-// localDockerContainer returns the names of a Docker container in its Docker networks, and in the connected networks
-// that it requests by label. connections maps Docker networks to Stellar networks.
+// localEndpoints returns the names that Docker's files do not list: those of other engines' containers, and those of
+// labelled containers in the connected networks. servicesOf returns the services in this node's record of a project.
+func localEndpoints(endpoints []agent.Endpoint, connected []string, servicesOf func(project string) []string) (list []zone.LocalContainer) {
+	var seen []string // the projects of other engines than Docker
+	for _, e := range endpoints {
+		isConnected := slices.Contains(connected, e.Network)
+		if isConnected || !isDockerEndpoint(e) {
+			list = append(list, localEndpoint(&e, isConnected))
+		}
+		if name := e.Names.Project; !isDockerEndpoint(e) && !slices.Contains(seen, name) {
+			seen = append(seen, name)
+			list = append(list, recordedServices(name, servicesOf(name))...)
+		}
+	}
+	return list
+}
+
+func isDockerEndpoint(e agent.Endpoint) bool {
+	return dockerstate.PlainNamespace(e.Key.Namespace) == dockerstate.Namespace
+}
+
+// recordedServices returns a stand-in for each service in this node's record of a project. Docker creates all containers
+// before it starts one, but with nerdctl a client may run before the container of its service exists.
+func recordedServices(project string, services []string) (list []zone.LocalContainer) {
+	for _, service := range services {
+		names := []zone.LocalNames{{Names: dnsNames([]string{service})}}
+		list = append(list, zone.LocalContainer{Name: service, Project: project, Service: service, Stopped: true, Networks: names})
+	}
+	return list
+}
+
+// localDockerContainer returns the names of a Docker container in its Docker networks, in the connected networks that
+// it requests by label, and in its compose project. connections maps Docker networks to Stellar networks.
 func localDockerContainer(d dockerstate.Names, connections map[string]string) zone.LocalContainer {
 	c := zone.LocalContainer{ID: d.ID, Name: d.Name, Project: d.Project, Service: d.Service, ServiceLabel: d.Labels[labels.Service], Stopped: !d.Running}
 	inLabel := func(key string) []string { return ipam.SplitNames(strings.ReplaceAll(d.Labels[key], " ", "")) }
@@ -75,6 +106,10 @@ func localDockerContainer(d dockerstate.Names, connections map[string]string) zo
 			c.Networks = append(c.Networks, zone.LocalNames{Network: network, Names: dnsNames(names)})
 		}
 	}
+	if c.Project != "" {
+		names := slices.Concat(d.Own, byLabel, []string{c.Service}, slices.Concat(slices.Collect(maps.Values(d.Aliases))...))
+		c.Networks = append(c.Networks, zone.LocalNames{Names: dnsNames(names)})
+	}
 	for alias, target := range d.Links {
 		if c.Links == nil {
 			c.Links = map[string]string{}
@@ -84,8 +119,9 @@ func localDockerContainer(d dockerstate.Names, connections map[string]string) zo
 	return c
 }
 
-// localEndpoint returns the names of a container in the network of one endpoint.
-func localEndpoint(e *agent.Endpoint) zone.LocalContainer {
+// localEndpoint returns the names that one endpoint gives a container: in its network if that is a connected one, and in
+// the container's compose project.
+func localEndpoint(e *agent.Endpoint, isConnected bool) zone.LocalContainer {
 	running := e.State == agent.StateAttached || e.State == agent.StateProvisional
 	c := zone.LocalContainer{ID: e.Key.ID, Name: cmp.Or(e.Name, e.Key.ID), Project: e.Names.Project, Service: e.Service, Stopped: !running}
 	if e.ServiceByLabel {
@@ -93,7 +129,12 @@ func localEndpoint(e *agent.Endpoint) zone.LocalContainer {
 	}
 	names := []string{cmp.Or(e.Names.Primary, e.Hostname), zone.NameOf("", e.Key.ID), e.Service}
 	names = slices.Concat(names, ipam.SplitNames(e.Names.Secondary), ipam.SplitNames(e.Names.Aliases))
-	c.Networks = []zone.LocalNames{{Network: e.Network, Names: dnsNames(names)}}
+	if isConnected {
+		c.Networks = append(c.Networks, zone.LocalNames{Network: e.Network, Names: dnsNames(names)})
+	}
+	if c.Project != "" {
+		c.Networks = append(c.Networks, zone.LocalNames{Names: dnsNames(names)})
+	}
 	return c
 }
 

@@ -15,17 +15,12 @@ type Command struct {
 	// Connect is true for `stellar docker connect`, which reads no compose file. OwnNetworks then means that the command
 	// connects one of the project's own networks.
 	Connect bool
-
-	// The remaining fields matter only if JoinsByNetwork is true without them.
-	HasContainers bool // The project has containers on this machine, running or not.
-	// Docker holds the state of this machine's Docker networks, by the name of the Stellar network.
-	Docker map[string]api.DockerNetworkState
 }
 
 // ForCommand returns the project as it will be once the command c has run on this machine.
 //
-// The command may make this machine share the project with other machines that use the same project name. Normally that
-// requires --join; see NeedsJoin. JoinsByNetwork describes the exception.
+// The command may make this machine share the project with other machines that use the same project name. That requires
+// --join; see NeedsJoin.
 func ForCommand(own api.Placement, all []api.Placement, c Command) Project {
 	before := Of(own, all)
 	own.Networks = slices.Concat(own.Networks, c.Networks)
@@ -33,13 +28,17 @@ func ForCommand(own api.Placement, all []api.Placement, c Command) Project {
 	p.command, p.stored, p.formerPeers = c, before.Own, before.peers
 	switch {
 	case c.Connect && !c.OwnNetworks: // The command does not record the project.
-	case c.Join, p.JoinsByNetwork():
+	case c.Join:
 		return p.afterJoin()
-	case !isDeclared(own):
+	case !isDeclared(own) && (c.OwnNetworks || !p.wasJoined()):
 		p.members, p.peers = nil, nil
 	}
 	return p
 }
+
+// wasJoined reports whether the members that this machine finds through a shared network result from an earlier join,
+// and not from the command.
+func (p Project) wasJoined() bool { return len(p.formerPeers) > 0 || listsMembers(p.machines()) }
 
 // ExternalNamesake returns another machine that runs a project with this name in one of the command's networks, and
 // that network. The results are empty unless all of the project's networks are external.
@@ -57,44 +56,20 @@ func (p Project) ExternalNamesake() (node, network string) {
 
 func (p Project) usesNetwork(name string) bool { return slices.Contains(p.Own.Networks, name) }
 
-// JoinsByNetwork reports whether the command joins the project of another machine without --join. A project with only
-// external networks does that if another machine runs the project in one of them, unless the two were set up apart.
-func (p Project) JoinsByNetwork() bool {
-	node, _ := p.ExternalNamesake()
-	return node != "" && !p.ranApartIn(api.DockerConnected) && !p.ranApartIn(api.DockerPlain)
-}
-
-// ranApartIn reports whether this machine has its own instance of the project, in a Docker network with the given
-// state where a namesake runs too. Connected and plain networks predate the cluster, so equal names in them may be a
-// coincidence.
-func (p Project) ranApartIn(state api.DockerNetworkState) bool {
-	isNew := !p.Own.Recorded && !p.command.HasContainers
-	isShared := p.Own.Joined || len(p.formerPeers) > 0
-	if isNew || isShared {
-		return false
-	}
-	hasState := func(network string) bool { return p.usesNetwork(network) && p.command.Docker[network] == state }
-	return slices.ContainsFunc(p.namesakes, func(other api.Placement) bool { return slices.ContainsFunc(other.Networks, hasState) })
-}
-
 // NeedsJoin returns the name of a machine with which the command would share the project, although the user has not
 // asked for that. The caller must then refuse the command. The result is "" if the command may run.
 func (p Project) NeedsJoin() (node string) {
 	c := p.command
 	switch {
-	case c.Join, p.JoinsByNetwork():
+	case c.Join:
 		return ""
 	case c.OwnNetworks && !isDeclared(p.Own):
 		splitOver := filter(filter(p.namesakes, isJoined), mayHaveServices)
 		return cmp.Or(nodesOf(slices.Concat(filter(p.namesakes, isUp), splitOver))...)
-	case c.OwnNetworks && !c.Connect:
+	case c.OwnNetworks && !c.Connect, listsMembers(p.machines()):
 		return ""
-	case p.ranApartIn(api.DockerPlain) && !c.OwnNetworks:
-		// `up` may convert the network, and in a managed network the next `up` would join the project.
-		node, _ = p.ExternalNamesake()
-		return node
 	}
-	// Sharing a network with a member of a split project makes a machine a member too.
+	// If an earlier release has split the project, sharing a network with a member makes a machine a member too.
 	isNew := func(peer api.Placement) bool { return !slices.Contains(nodesOf(p.formerPeers), peer.Node) }
 	return cmp.Or(nodesOf(filter(Of(p.Own, p.namesakes).peers, isNew))...)
 }
@@ -113,11 +88,9 @@ func (p Project) OnlyGuestsElsewhere() bool { return !slices.ContainsFunc(p.name
 // mark, and no command removes it. So save that change only after the steps that may fail.
 func (p Project) MarksJoin() bool { return p.Split() && !p.Own.Joined }
 
-// IsFirstJoin reports whether the command itself joins the project, by --join or by an external network. It is false if
-// the record only catches up with another machine's join.
-func (p Project) IsFirstJoin() bool {
-	return p.MarksJoin() && (p.command.Join || !p.command.OwnNetworks)
-}
+// IsFirstJoin reports whether the command itself joins the project. It is false if the record only catches up with
+// another machine's join.
+func (p Project) IsFirstJoin() bool { return p.command.Join && p.MarksJoin() }
 
 // RecordPredatesSplit reports whether this machine's saved service list dates from before the project was split across
 // machines. That is the case after these steps:
@@ -127,10 +100,14 @@ func (p Project) IsFirstJoin() bool {
 //
 // Such a list is out of date, because it may still include services that are now meant for other machines.
 func (p Project) RecordPredatesSplit() bool {
-	return p.command.Join && p.MarksJoin() && p.Own.Recorded && !p.IsActive()
+	return p.IsFirstJoin() && p.Own.Recorded && !p.IsActive()
 }
 
 // Change returns the change of this machine's record that every command makes. The caller adds the services.
 func (p Project) Change() api.PlacementChange {
-	return api.PlacementChange{Project: p.Own.Project, Joined: p.Split()}
+	change := api.PlacementChange{Project: p.Own.Project, Joined: p.Split()}
+	if change.Joined {
+		change.JoinedWith = p.joinedWith()
+	}
+	return change
 }

@@ -80,7 +80,8 @@ func (p Project) withChange(change api.PlacementChange) Project {
 		record.Services = nil // The list is only inferred from the running containers.
 	}
 	own := Changed(record, change)
-	own.Node, own.Local, own.Up, own.Running, own.Networks = p.Own.Node, p.Own.Local, p.Own.Up, p.Own.Running, p.Own.Networks
+	own.Node, own.NodeID, own.Local = p.Own.Node, p.Own.NodeID, p.Own.Local
+	own.Up, own.Running, own.Networks = p.Own.Up, p.Own.Running, p.Own.Networks
 	return Of(own, p.namesakes)
 }
 

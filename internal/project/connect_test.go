@@ -14,9 +14,7 @@ import (
 func TestNeedsJoin(t *testing.T) {
 	t.Parallel()
 	up, public := Command{OwnNetworks: true}, []string{"public"}
-	inDocker := func(state api.DockerNetworkState, hasContainers bool) Command {
-		return Command{Networks: public, HasContainers: hasContainers, Docker: map[string]api.DockerNetworkState{"public": state}}
-	}
+	external := Command{Networks: public}
 	for _, tt := range []struct {
 		name, machines string
 		command        Command
@@ -27,13 +25,14 @@ func TestNeedsJoin(t *testing.T) {
 		{"split and down elsewhere", "stopped, joined", up, "b", false},
 		{"a stopped namesake", "stopped, stopped", up, "", false},
 		{"a member", "joined, joined up", up, "", true},
-		{"new in a connected network", "unrecorded empty, unrecorded @public", inDocker(api.DockerConnected, false), "", true},
-		{"set up apart in a connected network", "unrecorded @public, unrecorded @public", inDocker(api.DockerConnected, true), "", false},
-		{"set up apart, and down", "stopped, @public", inDocker(api.DockerConnected, false), "", false},
-		{"set up apart in a plain network", "unrecorded empty, @public", inDocker(api.DockerPlain, true), "b", false},
-		{"in a managed network", "unrecorded @public, @public", inDocker(api.DockerManaged, true), "", true},
-		{"a member in a connected network", "unrecorded @public, joined @public", inDocker(api.DockerConnected, true), "", true},
-		{"stopped beside a split project", "unrecorded empty, joined @public", inDocker(api.DockerConnected, true), "b", false},
+		{"new in a shared network", "unrecorded empty, unrecorded @public", external, "", false},
+		{"set up apart in a shared network", "unrecorded @public, unrecorded @public", external, "", false},
+		{"set up apart, and down", "stopped, @public", external, "", false},
+		{"joined without the flag by an earlier release", "joined @public, joined @public", external, "", true},
+		{"a member without a record", "unrecorded @public, joined @public", external, "", true},
+		{"stopped beside a project that an earlier release has split", "unrecorded empty, joined @public", external, "b", false},
+		{"stopped beside a split project", "unrecorded empty, with:c @public, @public", external, "", false},
+		{"connecting beside a split project with a list", "unrecorded empty, with:c @public, @public", Command{Connect: true, Networks: public}, "", false},
 		{"connecting beside a namesake", "unrecorded empty, @public", Command{Connect: true, Networks: public}, "", false},
 		{"connecting beside a split project", "unrecorded empty, joined @public", Command{Connect: true, Networks: public}, "b", true},
 		{"a split project connects beside a namesake", "joined up, joined up, unrecorded @public", Command{Connect: true, Networks: public}, "c", true},
@@ -70,7 +69,7 @@ func TestConnectFindsStrays(t *testing.T) {
 		{"a copy in another connected network", "unrecorded @public, up @front", inProxy, "[{db [b] shop-db-1 }]"},
 		{"a record from before the split", "stopped, up @front", database(false, "front"), "[{db [b] shop-db-1 }]"},
 		{"a copy that the user has accepted", "joined up @back, joined up @front", database(false, "front"), "[]"},
-		{"a third machine's namesake", "unrecorded empty, up @front, unrecorded @front", web, "[{db [b]  c}]"},
+		{"a third machine's namesake", "unrecorded empty, up @front, unrecorded @front", web, "[]"},
 	} {
 		all := machines(tt.machines)
 		p := ForCommand(all[0], all, Command{Connect: true, Join: true, OwnNetworks: true, Networks: tt.container.Networks})
@@ -110,6 +109,7 @@ func TestConnectTakesNoName(t *testing.T) {
 				saved = own
 			}
 			saved = Changed(saved, connection.Change)
+			now.JoinedWith = saved.JoinedWith
 			now.Recorded, now.Up, now.Joined, now.Services, now.Volumes = true, true, saved.Joined, saved.Services, saved.Volumes
 		}
 		after := append([]api.Placement{now}, before[1:]...)

@@ -16,15 +16,10 @@ type Copies struct {
 	KeepData       bool
 }
 
-// CopiesOf returns the running copies of a service on the project's machines. It also includes unrelated projects with
-// the same name if they share a network with this machine, because DNS returns their containers too. It does not do
-// that in the networks that are connected on this machine, which the second argument lists.
-func (p Project) CopiesOf(service string, connected []string) (c Copies) {
-	members := p.Members()
-	merging := api.Placement{Networks: slices.DeleteFunc(slices.Clone(p.Own.Networks), func(network string) bool { return slices.Contains(connected, network) })}
-	for _, m := range append([]api.Placement{p.Own}, p.namesakes...) {
-		sharesNames := slices.Contains(members, m.Node) || sharesNetworkWith(merging)(m)
-		if !sharesNames || !slices.Contains(m.Running, service) {
+// CopiesOf returns the running copies of a service on the project's machines.
+func (p Project) CopiesOf(service string) (c Copies) {
+	for _, m := range append([]api.Placement{p.Own}, p.members...) {
+		if !slices.Contains(m.Running, service) {
 			continue
 		}
 		c.Nodes, c.KeepData = append(c.Nodes, m.Node), c.KeepData || slices.Contains(m.Volumes, service)

@@ -21,3 +21,6 @@ func DescribeOwner(name string) string {
 	}
 	return "project " + name
 }
+
+// PlaceholderFor returns the name of the project that owns a Docker network which no compose file declares.
+func PlaceholderFor(network string) string { return "_" + network }

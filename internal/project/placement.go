@@ -16,20 +16,35 @@ type Published struct {
 	NodeName string `json:"nodeName"`
 }
 
+// joinedWithPrefix and a node's ID form an entry in the replicated list Uses that stands for an entry of JoinedWith. A
+// project's name has no colon, so older members ignore the entry. Unlike a new replicated field, the entry can be
+// written while the cluster has such members.
+const joinedWithPrefix = "joined:"
+
 // Encode returns the part of a node's record that the cluster replicates.
 func Encode(node ipam.NodeID, p api.Placement) ipam.Placement {
 	join := func(list []string) string { return strings.Join(list, ",") }
+	uses := slices.Clone(p.Uses)
+	for _, id := range p.JoinedWith {
+		uses = append(uses, joinedWithPrefix+id)
+	}
 	return ipam.Placement{
-		Node: node, Project: p.Project, Joined: p.Joined, Services: join(p.Services), Named: join(p.Named), Volumes: join(p.Volumes), Uses: join(p.Uses),
+		Node: node, Project: p.Project, Joined: p.Joined, Services: join(p.Services), Named: join(p.Named), Volumes: join(p.Volumes), Uses: join(uses),
 	}
 }
 
 // Decode is the inverse of Encode.
 func Decode(p ipam.Placement) api.Placement {
 	split := func(list string) []string { return slices.Sorted(slices.Values(ipam.SplitNames(list))) }
-	return api.Placement{
-		Project: p.Project, Recorded: true, Joined: p.Joined, Services: split(p.Services), Named: split(p.Named), Volumes: split(p.Volumes), Uses: split(p.Uses),
+	record := api.Placement{Project: p.Project, Recorded: true, Joined: p.Joined, Services: split(p.Services), Named: split(p.Named), Volumes: split(p.Volumes)}
+	for _, entry := range split(p.Uses) {
+		if id, isNode := strings.CutPrefix(entry, joinedWithPrefix); isNode {
+			record.JoinedWith = append(record.JoinedWith, id)
+		} else {
+			record.Uses = append(record.Uses, entry)
+		}
 	}
+	return record
 }
 
 // Changed returns the record p with the change applied.
@@ -45,7 +60,7 @@ func Changed(p api.Placement, c api.PlacementChange) api.Placement {
 		Project: c.Project, Recorded: true, Joined: p.Joined || c.Joined, Uses: edit(p.Uses, nil, c.Uses),
 		Services: edit(edit(p.Services, nil, c.Add), c.Remove, nil), Named: edit(p.Named, c.Remove, c.Named),
 		Volumes: edit(edit(p.Volumes, c.Add, c.Volumes), c.Remove, nil), Removed: edit(p.Removed, c.Add, c.Remove),
-		Source: cmp.Or(c.Source, p.Source),
+		JoinedWith: edit(p.JoinedWith, nil, c.JoinedWith), Source: cmp.Or(c.Source, p.Source),
 	}
 }
 
@@ -79,6 +94,13 @@ func Placements(s *ipam.State, published []Published, self ipam.NodeID, own []ap
 	for _, p := range own {
 		record(self, "", p)
 	}
+	// The local node must find its ID in a project that has joined it, even if it has neither a record nor a container.
+	for _, p := range published {
+		k := key{self, p.Project}
+		if _, isListed := all[k]; !isListed && slices.Contains(all[key{p.Node, p.Project}].JoinedWith, string(self)) {
+			all[k] = api.Placement{}
+		}
+	}
 	holders := map[key]bool{}
 	for sub := range s.Subnets() {
 		n, _ := s.Network(sub.Network)
@@ -111,7 +133,7 @@ func Placements(s *ipam.State, published []Published, self ipam.NodeID, own []ap
 	}
 	for k, p := range all {
 		node, _ := s.Node(k.node)
-		p.Project, p.Node, p.Local = k.project, cmp.Or(node.Name, p.Node), k.node == self
+		p.Project, p.Node, p.NodeID, p.Local = k.project, cmp.Or(node.Name, p.Node), string(k.node), k.node == self
 		p.Running, p.Networks = slices.Compact(slices.Sorted(slices.Values(p.Running))), slices.Compact(slices.Sorted(slices.Values(p.Networks)))
 		list = append(list, p)
 	}

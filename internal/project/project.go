@@ -6,8 +6,8 @@
 // the project in any of these cases:
 //   - Its record is marked as joined, because the project is or was split.
 //   - It has a subnet in one of the project's own networks. The cluster grants a second machine such a subnet only with --join.
-//   - The project is marked as joined on some machine, and the namesake's containers share a network with a member of
-//     the first two kinds. A machine that deploys with plain `docker compose` becomes a member in this way.
+//   - Another machine has joined it, and its containers share a network with a member of the first two kinds. A machine
+//     that deploys with plain `docker compose` becomes a member in this way; see invitation.go.
 //
 // The rule does not depend on which machine asks, so all members agree on it.
 package project
@@ -59,10 +59,10 @@ func Of(own api.Placement, all []api.Placement) Project {
 		isOwn := other.Local == own.Local && other.Node == own.Node
 		return other.Project == own.Project && !isOwn
 	})}
-	machines := append([]api.Placement{own}, p.namesakes...)
-	declared, anyJoined := filter(machines, isDeclared), slices.ContainsFunc(machines, isJoined)
+	machines := p.machines()
+	declared, anyJoined, isInvited := filter(machines, isDeclared), slices.ContainsFunc(machines, isJoined), invitedBy(machines)
 	isMember := func(m api.Placement) bool {
-		isAttached := anyJoined && slices.ContainsFunc(declared, sharesNetworkWith(m))
+		isAttached := anyJoined && isInvited(m) && slices.ContainsFunc(declared, sharesNetworkWith(m))
 		return isDeclared(m) || isAttached
 	}
 	if isMember(own) {
@@ -70,16 +70,17 @@ func Of(own api.Placement, all []api.Placement) Project {
 	}
 	p.peers = filter(p.members, mayHaveServices)
 	if own.Joined && len(p.members) == 0 {
-		p.peers = filter(p.namesakes, func(other api.Placement) bool { return mayHaveServices(other) && !isRunning(other) })
+		p.peers = filter(p.namesakes, func(other api.Placement) bool { return isInvited(other) && mayHaveServices(other) && !isRunning(other) })
 	}
 	return p
 }
 
 // AcceptingJoin returns the project as it will be after this machine accepts another machine's --join. It returns p
-// unchanged if this machine has no record of the project, or if a third machine uses the same project name.
+// unchanged if this machine has no record of the project, if that join was meant for another machine, or if a third
+// machine uses the same project name.
 func (p Project) AcceptingJoin() Project {
 	hasOnlyJoiner := len(p.namesakes) == 1 && p.namesakes[0].Joined
-	if p.Own.Recorded && hasOnlyJoiner {
+	if p.Own.Recorded && hasOnlyJoiner && invitedBy(p.namesakes)(p.Own) {
 		return p.afterJoin()
 	}
 	return p
@@ -91,6 +92,12 @@ func (p Project) afterJoin() Project {
 	marked := p.Own
 	marked.Joined = true
 	p.members = Of(marked, p.namesakes).members
+	// The first join is meant for the machines in the project's own networks, if there are any. It leaves out the
+	// namesakes that merely share an external network.
+	declared := filter(p.members, isDeclared)
+	if !slices.ContainsFunc(p.machines(), isJoined) && slices.ContainsFunc(declared, mayHaveServices) {
+		p.members = declared
+	}
 	// The peers are normally the project's other members. If none of them has services, assume that the user wants to
 	// join a machine that is not a member yet, but uses the same project name. Prefer machines on which the project is
 	// running.
@@ -113,7 +120,7 @@ func (p Project) Members() []string {
 //
 // There is one special case. Suppose that this machine joins a project that is stopped on machine B. B does not become
 // a member until its agent accepts the join, so this machine could duplicate B's databases in the meantime. To prevent
-// that, a joined machine without other members treats every stopped project of the same name as a peer.
+// that, a joined machine without other members treats every stopped project that it has joined as a peer.
 func (p Project) Peers() []api.Placement { return p.peers }
 
 // Split reports whether the project is, or was, on several machines.

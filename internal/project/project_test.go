@@ -12,11 +12,21 @@ import (
 )
 
 // machines parses a comma-separated list of machines, which it names a, b, c and so on. By default, a machine has a
-// record with the stopped service db. The word "@NETWORK" makes the service run in that network.
+// record with the stopped service db. The word "@NETWORK" makes the service run in that network. The word "with:ab" says
+// that the machine has joined a and b; without it, "joined" stands for the join of an earlier release.
 func machines(list string) (all []api.Placement) {
 	for i, words := range strings.Split(list, ",") {
 		has := func(word string) bool { return slices.Contains(strings.Fields(words), word) }
 		p := api.Placement{Project: "shop", Node: string(rune('a' + i)), Recorded: !has("unrecorded"), Joined: has("joined"), Up: has("up")}
+		p.NodeID = "id-" + p.Node
+		for word := range strings.FieldsSeq(words) {
+			if nodes, isList := strings.CutPrefix(word, "with:"); isList {
+				p.Joined = true
+				for _, node := range nodes {
+					p.JoinedWith = append(p.JoinedWith, "id-"+string(node))
+				}
+			}
+		}
 		if !has("empty") {
 			p.Services = []string{"db"}
 		}
@@ -52,6 +62,12 @@ func TestMembersAgree(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		all := randomMachines(t)
+		for i := range all {
+			all[i].NodeID = all[i].Node
+			if all[i].Joined {
+				all[i].JoinedWith = rapid.SliceOfN(rapid.SampledFrom(nodesOf(all)), 0, 2).Draw(t, "joined with")
+			}
+		}
 		opinionOf := func(node string) string {
 			seen := rapid.Permutation(all).Draw(t, "order")
 			for i := range seen {
@@ -86,7 +102,12 @@ func TestForCommand(t *testing.T) {
 		{"a join prefers members", "stopped, stopped, @other, up", join, "d"},
 		{"a join prefers running namesakes", "stopped, stopped, @other", join, "c"},
 		{"a join of a stopped project", "stopped, stopped, joined empty", join, "b"},
-		{"only external networks", "stopped, @public, @other", external, "b"},
+		{"only external networks", "stopped, @public, @other", external, ""},
+		{"--join with only external networks", "stopped, @public, @other", Command{Join: true, Networks: external.Networks}, "b"},
+		{"a first join leaves out a namesake in a shared network", "stopped, up @public, @public", join, "b"},
+		{"a further join leaves it out too", "stopped, with:c @public, @public, @public", join, "b c"},
+		{"a namesake of a split project", "@public, with:c @public, @public", external, ""},
+		{"a machine that was joined while it is down", "unrecorded empty, with:a @public", external, "b"},
 		{"own networks need --join", "@public, joined @public", Command{Networks: []string{"public"}, OwnNetworks: true}, ""},
 	} {
 		all := machines(tt.machines)

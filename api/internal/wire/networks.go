@@ -107,7 +107,7 @@ func FromPlacement(p api.Placement) *stellarv1.Placement {
 	return &stellarv1.Placement{
 		Project: p.Project, Node: p.Node, Local: p.Local, Recorded: p.Recorded, Joined: p.Joined, Up: p.Up,
 		Services: p.Services, Named: p.Named, Volumes: p.Volumes, Running: p.Running, Networks: p.Networks, Uses: p.Uses, Removed: p.Removed,
-		Source: fromProjectSource(p.Source),
+		Source: fromProjectSource(p.Source), NodeId: p.NodeID, JoinedWith: p.JoinedWith,
 	}
 }
 
@@ -116,7 +116,7 @@ func ToPlacement(m *stellarv1.Placement) api.Placement {
 	return api.Placement{
 		Project: m.GetProject(), Node: m.GetNode(), Local: m.GetLocal(), Recorded: m.GetRecorded(), Joined: m.GetJoined(), Up: m.GetUp(),
 		Services: m.GetServices(), Named: m.GetNamed(), Volumes: m.GetVolumes(), Running: m.GetRunning(), Networks: m.GetNetworks(), Uses: m.GetUses(), Removed: m.GetRemoved(),
-		Source: toProjectSource(m.GetSource()),
+		Source: toProjectSource(m.GetSource()), NodeID: m.GetNodeId(), JoinedWith: m.GetJoinedWith(),
 	}
 }
 
@@ -124,7 +124,7 @@ func ToPlacement(m *stellarv1.Placement) api.Placement {
 func FromPlacementChange(c api.PlacementChange) *stellarv1.NetworksChangePlacementRequest {
 	return &stellarv1.NetworksChangePlacementRequest{
 		Project: c.Project, Replace: c.Replace, Joined: c.Joined, Add: c.Add, Named: c.Named, Volumes: c.Volumes, Remove: c.Remove, Uses: c.Uses,
-		Source: fromProjectSource(c.Source), Forget: c.Forget,
+		Source: fromProjectSource(c.Source), Forget: c.Forget, JoinedWith: c.JoinedWith,
 	}
 }
 
@@ -132,7 +132,7 @@ func FromPlacementChange(c api.PlacementChange) *stellarv1.NetworksChangePlaceme
 func ToPlacementChange(m *stellarv1.NetworksChangePlacementRequest) api.PlacementChange {
 	return api.PlacementChange{
 		Project: m.GetProject(), Replace: m.GetReplace(), Joined: m.GetJoined(), Add: m.GetAdd(), Named: m.GetNamed(), Volumes: m.GetVolumes(), Remove: m.GetRemove(), Uses: m.GetUses(),
-		Source: toProjectSource(m.GetSource()), Forget: m.GetForget(),
+		Source: toProjectSource(m.GetSource()), Forget: m.GetForget(), JoinedWith: m.GetJoinedWith(),
 	}
 }
 

@@ -1146,7 +1146,9 @@ type NetworksChangePlacementRequest struct {
 	// Replaces the recorded source, unless it is missing.
 	Source *ProjectSource `protobuf:"bytes,9,opt,name=source,proto3" json:"source,omitempty"`
 	// Delete the whole record of the project. All other fields except project are then ignored.
-	Forget        bool `protobuf:"varint,10,opt,name=forget,proto3" json:"forget,omitempty"`
+	Forget bool `protobuf:"varint,10,opt,name=forget,proto3" json:"forget,omitempty"`
+	// The IDs of the nodes with which this node makes the project one.
+	JoinedWith    []string `protobuf:"bytes,11,rep,name=joined_with,json=joinedWith,proto3" json:"joined_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1251,6 +1253,13 @@ func (x *NetworksChangePlacementRequest) GetForget() bool {
 	return false
 }
 
+func (x *NetworksChangePlacementRequest) GetJoinedWith() []string {
+	if x != nil {
+		return x.JoinedWith
+	}
+	return nil
+}
+
 type NetworksChangePlacementResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1313,7 +1322,10 @@ type Placement struct {
 	// If local: services that the user has removed from the node.
 	Removed []string `protobuf:"bytes,13,rep,name=removed,proto3" json:"removed,omitempty"`
 	// Set only if local.
-	Source        *ProjectSource `protobuf:"bytes,14,opt,name=source,proto3" json:"source,omitempty"`
+	Source *ProjectSource `protobuf:"bytes,14,opt,name=source,proto3" json:"source,omitempty"`
+	NodeId string         `protobuf:"bytes,15,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// The IDs of the nodes with which the node has made the project one; empty if an earlier release has split it.
+	JoinedWith    []string `protobuf:"bytes,16,rep,name=joined_with,json=joinedWith,proto3" json:"joined_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1442,6 +1454,20 @@ func (x *Placement) GetRemoved() []string {
 func (x *Placement) GetSource() *ProjectSource {
 	if x != nil {
 		return x.Source
+	}
+	return nil
+}
+
+func (x *Placement) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *Placement) GetJoinedWith() []string {
+	if x != nil {
+		return x.JoinedWith
 	}
 	return nil
 }
@@ -3229,7 +3255,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x1eNetworksListPlacementsResponse\x125\n" +
 	"\n" +
 	"placements\x18\x01 \x03(\v2\x15.stellar.v1.PlacementR\n" +
-	"placements\"\xa5\x02\n" +
+	"placements\"\xc6\x02\n" +
 	"\x1eNetworksChangePlacementRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\x12\x16\n" +
@@ -3241,8 +3267,10 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x04uses\x18\b \x03(\tR\x04uses\x121\n" +
 	"\x06source\x18\t \x01(\v2\x19.stellar.v1.ProjectSourceR\x06source\x12\x16\n" +
 	"\x06forget\x18\n" +
-	" \x01(\bR\x06forget\"!\n" +
-	"\x1fNetworksChangePlacementResponse\"\xf6\x02\n" +
+	" \x01(\bR\x06forget\x12\x1f\n" +
+	"\vjoined_with\x18\v \x03(\tR\n" +
+	"joinedWith\"!\n" +
+	"\x1fNetworksChangePlacementResponse\"\xb0\x03\n" +
 	"\tPlacement\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -3258,7 +3286,10 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\bnetworks\x18\v \x03(\tR\bnetworks\x12\x12\n" +
 	"\x04uses\x18\f \x03(\tR\x04uses\x12\x18\n" +
 	"\aremoved\x18\r \x03(\tR\aremoved\x121\n" +
-	"\x06source\x18\x0e \x01(\v2\x19.stellar.v1.ProjectSourceR\x06source\"\xd9\x01\n" +
+	"\x06source\x18\x0e \x01(\v2\x19.stellar.v1.ProjectSourceR\x06source\x12\x17\n" +
+	"\anode_id\x18\x0f \x01(\tR\x06nodeId\x12\x1f\n" +
+	"\vjoined_with\x18\x10 \x03(\tR\n" +
+	"joinedWith\"\xd9\x01\n" +
 	"\rProjectSource\x12@\n" +
 	"\astorage\x18\x01 \x03(\v2&.stellar.v1.ProjectSource.StorageEntryR\astorage\x12\x18\n" +
 	"\ahazards\x18\x02 \x03(\tR\ahazards\x120\n" +

@@ -28,7 +28,7 @@ func (j *judgement) serviceCopies() {
 //     service by name on every node.
 //   - Two agents have concurrently recorded that they own the service.
 func (j *judgement) copiesOf(own api.Placement, service string) {
-	copies := project.Of(own, j.f.Placements).CopiesOf(service, j.connectedNetworks())
+	copies := project.Of(own, j.f.Placements).CopiesOf(service)
 	var detail string
 	switch {
 	case len(copies.Nodes) > 1 && copies.KeepData && len(copies.Unnamed) > 0:
@@ -41,14 +41,4 @@ func (j *judgement) copiesOf(own api.Placement, service string) {
 	j.warn(cause.ServiceCopies, own.Project+"/"+service,
 		fmt.Sprintf("the service %s of project %s runs on %s, %s", service, own.Project, strings.Join(copies.Nodes, " and "), detail),
 		"in the project's folder, on the machine whose copy is not wanted: stellar compose down "+service)
-}
-
-// connectedNetworks returns the Stellar networks that this node's containers are in through a connected Docker network.
-func (j *judgement) connectedNetworks() (networks []string) {
-	for _, inside := range j.f.Insides {
-		if inside.Connected.Name != "" {
-			networks = append(networks, inside.Network)
-		}
-	}
-	return networks
 }

@@ -32,18 +32,15 @@ func TestServiceCopies(t *testing.T) {
 	}
 }
 
-// TestNamesakeInConnectedNetworkIsNoCopy checks that the user is not told to remove the database of an unrelated project.
-func TestNamesakeInConnectedNetworkIsNoCopy(t *testing.T) {
+// TestNamesakeIsNoCopy checks that the user is not told to remove the database of an unrelated project.
+func TestNamesakeIsNoCopy(t *testing.T) {
 	t.Parallel()
 	db, proxy := []string{"db"}, []string{"proxy"}
 	home := api.Placement{Project: "panel", Node: "home", Local: true, Running: db, Volumes: db, Networks: proxy}
 	cloud := api.Placement{Project: "panel", Node: "cloud", Running: db, Volumes: db, Networks: proxy}
-	for connected, warns := range map[string]bool{"panel-db-1": false, "": true} {
-		inside := Inside{Network: "proxy", Connected: ConnectedContainer{Name: connected}}
-		j := judgement{f: Facts{Placements: []api.Placement{cloud, home}, Insides: []Inside{inside}}}
-		j.serviceCopies()
-		if len(j.found) > 0 != warns {
-			t.Errorf("connected container %q: %+v", connected, j.found)
-		}
+	j := judgement{f: Facts{Placements: []api.Placement{cloud, home}}}
+	j.serviceCopies()
+	if len(j.found) > 0 {
+		t.Errorf("got %+v", j.found)
 	}
 }

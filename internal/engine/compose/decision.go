@@ -8,7 +8,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/workload"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
@@ -29,8 +28,8 @@ import (
 // There are two special cases:
 //   - Renaming a service in the compose file does not make it unassigned. If only other machines have the old name,
 //     the new name counts as theirs too.
-//   - The first `up --join` without service names starts every service, unless the machines are set up with separate
-//     compose profiles.
+//   - The first `up --join` without service names starts every service that has no data on another machine, unless the
+//     machines are set up with separate compose profiles; see first_join.go.
 func (s *LocalServices) verdict(service string) workload.Verdict {
 	// The compose file does not show volumes that the image declares. Another machine may know of such a volume.
 	hasVolumeElsewhere := slices.ContainsFunc(s.project.Peers(), func(p api.Placement) bool { return slices.Contains(p.Volumes, service) })
@@ -78,15 +77,23 @@ func (s *LocalServices) decide() (d decision, err error) {
 	if len(named) > 0 && s.project.RecordPredatesSplit() {
 		s.own.Services, s.own.Named, d.change.Replace = nil, nil, true
 	}
+	if s.project.IsFirstJoin() {
+		if err := s.releaseOldCopies(&d, named); err != nil {
+			return d, err
+		}
+	}
 	services, skipped, err := s.choose(named)
 	if err != nil {
 		return d, err
 	}
-	d.services = union(services)
 	s.explainNamesake(&d)
 	if line := s.elsewhere(); line != "" && s.line.Verb != "run" {
 		d.note("%s", line)
 	}
+	if s.project.IsFirstJoin() && len(named) == 0 {
+		services = s.leaveData(&d, services)
+	}
+	d.services = union(services)
 	s.explainSkipped(&d, without(union(skipped), services))
 	s.place(&d, named)
 	return d, nil
@@ -99,10 +106,7 @@ func (s *LocalServices) requireJoin() error {
 	if node == "" {
 		return nil
 	}
-	hint := "add --join to run it on this machine too, or give an unrelated project another name with -p; a renamed project no longer finds its old volumes"
-	if network := s.networkToConnect(); network != "" {
-		hint = "to keep unrelated projects apart, first type `stellar docker connect " + runline.Quote(network) + "`; to make them one project, add --join"
-	}
+	const hint = "add --join to run it on this machine too, or give an unrelated project another name with -p; a renamed project no longer finds its old volumes"
 	return api.Errorf(api.CodeConflict, "%w: %s has services on %s", ipam.ErrProjectElsewhere, s.plan.Project, node).WithHint(hint)
 }
 
@@ -118,7 +122,7 @@ func (s *LocalServices) choose(named []string) (services, candidates []string, e
 		services, err = s.chooseByProfiles()
 		return services, slices.Concat(s.enabled, s.own.Running), err
 	case s.project.IsFirstJoin() && len(s.own.Services) == 0:
-		return s.plan.Services(nil, false), nil, nil
+		return s.plan.Services(nil, false), s.plan.Services(nil, false), nil
 	}
 	all := s.plan.Services(nil, false)
 	services = filter(all, func(name string) bool { return s.has(name) || s.replacesLocalService(name) })
@@ -178,7 +182,8 @@ func (s *LocalServices) mayAdoptUnasked(service string) bool {
 	if peerHasDeletedData && s.whole.hasVolume(service) {
 		return false
 	}
-	if len(s.project.StoppedDataOn(service)) > 0 {
+	_, hasUnrecordedContainer := s.reportedStateless[service]
+	if len(s.project.StoppedDataOn(service)) > 0 || hasUnrecordedContainer && s.mayKeepData(service) {
 		return false
 	}
 	return !s.peersUnknown() && !slices.Contains(s.own.Removed, service)
@@ -206,7 +211,7 @@ func (s *LocalServices) explainSkipped(d *decision, skipped []string) {
 	}
 	switch list, args := strings.Join(unplaced, ", "), strings.Join(unplaced, " "); {
 	case len(unplaced) == 0:
-	case s.peersUnknown():
+	case s.peersUnknown() || s.project.IsFirstJoin() && s.hasUnrecordedPeer():
 		d.note("Not started here: %s. If no other machine has that, type: stellar compose up -d %s", list, args)
 	default:
 		d.note("No machine has %s. To start that here, type: stellar compose up -d %s", list, args)

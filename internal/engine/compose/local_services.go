@@ -22,6 +22,8 @@ type LocalServices struct {
 	wholeKnown bool
 	enabled    []string // the services that have an enabled profile, or no profile at all
 	leftovers  []string // recorded services that were deleted from the compose file but keep their containers
+	// reportedStateless says which services keep no data, for the services that peers without a record have reported.
+	reportedStateless map[string]bool
 
 	command project.Command
 	project project.Project
@@ -53,11 +55,7 @@ func (s *LocalServices) resolve(command project.Command) {
 // LocalServicesOf returns a project's LocalServices. Use it outside `stellar compose`, where there is no compose
 // command line. So the result shows the machines that share the project now, and predicts no join.
 func LocalServicesOf(plan *Plan, all []api.Placement) *LocalServices {
-	s := newLocalServices(plan, &Line{}, all)
-	if s.project.JoinsByNetwork() {
-		s.project = project.Of(*s.own, all)
-	}
-	return s
+	return newLocalServices(plan, &Line{}, all)
 }
 
 func (s *LocalServices) hasOwnNetworks() bool {

@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -15,28 +14,10 @@ func TestNamesakeInExternalNetwork(t *testing.T) {
 	t.Parallel()
 	plan := mustPlan(t, "name: panel\nnetworks: {default: {name: proxy_net, external: true}}\nservices: {ui: {networks: {default: {}}}}")
 	all := []api.Placement{{Project: "panel", Node: "other", Services: []string{"ui"}, Running: []string{"ui"}, Networks: []string{"proxy-net"}}}
-	for _, tt := range []struct {
-		name, line    string
-		state         api.DockerNetworkState
-		hasContainers bool
-		joins         bool
-		says          string
-	}{
-		{"set up apart", "up", api.DockerConnected, true, false, "stay apart"},
-		{"set up apart, with --join", "up --join", api.DockerConnected, true, true, "ui is on other too"},
-		{"new on this machine", "up", api.DockerConnected, false, true, "joins the project panel of other"},
-		{"in a managed network", "up", api.DockerManaged, true, true, "joins the project panel of other"},
-		{"in a plain network", "up", api.DockerPlain, true, false, "first type `stellar docker connect proxy_net`"},
-	} {
-		s := newLocalServices(plan, mustLine(t, tt.line), all)
-		s.useDocker([]api.DockerNetwork{{Name: "proxy_net", State: tt.state}}, tt.hasContainers)
-		d, err := s.decide()
-		said := strings.Join(d.notes, "\n")
-		if refusal, ok := errors.AsType[*api.Error](err); ok {
-			said = refusal.Hint
-		}
-		if d.change.Joined != tt.joins || !strings.Contains(said, tt.says) {
-			t.Errorf("%s: the change is %+v, and the command says %q", tt.name, d.change, said)
+	for line, says := range map[string]string{"up": "stay apart", "up ui": "stay apart", "up --join ui": "ui is on other too"} {
+		d, err := newLocalServices(plan, mustLine(t, line), all).decide()
+		if said := strings.Join(d.notes, "\n"); err != nil || d.change.Joined != strings.Contains(line, "--join") || !strings.Contains(said, says) {
+			t.Errorf("%s: the change is %+v, and the command says %q: %v", line, d.change, said, err)
 		}
 	}
 	if LocalServicesOf(plan, all).Split() {

@@ -48,9 +48,6 @@ func AnySplit(all []api.Placement) bool {
 func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool) error {
 	c.Local = newLocalServices(c.Plan, c.Line, all)
 	c.Local.offline = offline
-	if err := c.tellNamesakesApart(ctx); err != nil {
-		return err
-	}
 	changesRecord := c.Line.Creates() || c.Line.Verb == "down" || c.Line.Verb == OverrideVerb
 	needsServices := c.Local.Split() || changesRecord
 	if c.Local.own.Recorded || !needsServices {
@@ -113,9 +110,11 @@ func IsAlone(networks []api.Network) bool {
 // call Approve before Create or Record.
 func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, error) {
 	s := c.Local
+	c.findOwnNetworks(ctx, cl)
 	if c.maySplit(ctx, cl) {
 		c.ReadProfiles(ctx)
 	}
+	c.askForData(ctx, cl)
 	if err := c.findLeftovers(ctx); err != nil {
 		return nil, err
 	}

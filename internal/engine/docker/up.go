@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/project"
 )
 
 // selectServices returns the services that the command starts on this machine.
@@ -92,8 +93,9 @@ func matchExternal(networks []compose.Network, existing []api.Network, inDocker 
 			// Compose generated this name for another project, so that project will own the Stellar network.
 			n.Owner, n.Internal = d.project, d.internal
 		case !inStellar:
-			// The current project will create and own the Stellar network.
-			n.External, n.Named, n.Internal = false, true, d.internal
+			// The network must not belong to the current project, because each machine that uses it for a project of that
+			// name would then become a member.
+			n.Owner, n.Internal = project.PlaceholderFor(n.Name), d.internal
 		case d.internal != have.Internal && listed && d.managedFor == "":
 			return api.Errorf(api.CodeConflict, "network %s has internal: %t in Docker, and internal: %t in Stellar", n.Source, d.internal, have.Internal).
 				WithHint("remove Docker's with `docker network rm " + n.Source + "`, and repeat the command")

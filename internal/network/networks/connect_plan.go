@@ -15,7 +15,7 @@ import (
 // standaloneProject returns a made-up project name for a Docker network that was created outside compose. Connecting
 // such a network creates a Stellar network, which needs a project as its owner. The name cannot collide with a real
 // project, because compose allows no leading underscore; see project.IsPlaceholder.
-func standaloneProject(network string) string { return "_" + network }
+func standaloneProject(network string) string { return project.PlaceholderFor(network) }
 
 // connectRequest holds the input of planConnect.
 type connectRequest struct {

@@ -41,7 +41,7 @@ func wantRefusal(t *testing.T, err error, texts ...string) {
 func (b *connectBed) wantRecord(want api.Placement) {
 	b.t.Helper()
 	want.Project, want.Recorded = "shop", true
-	if diff := cmp.Diff(want, b.manager.Projects().Project("shop"), cmpopts.EquateEmpty()); diff != "" {
+	if diff := cmp.Diff(want, b.manager.Projects().Project("shop"), cmpopts.EquateEmpty(), cmpopts.IgnoreFields(want, "JoinedWith")); diff != "" {
 		b.t.Errorf("the record (-want +got):\n%s", diff)
 	}
 }
@@ -83,6 +83,9 @@ func TestRunningDatabaseKeepsItsName(t *testing.T) {
 	_, err := b.connect(t.Context(), "shop_default --join")
 	b.must(err)
 	b.wantRecord(api.Placement{Joined: true, Services: []string{"db"}, Volumes: []string{"db"}})
+	if got := b.manager.Projects().Project("shop").JoinedWith; !slices.Equal(got, []string{string(serverNode)}) {
+		t.Errorf("the project is joined with %q", got)
+	}
 	if got := b.verdictOf(runningDB); got != workload.Placed {
 		t.Errorf("the database's verdict is %d", got)
 	}

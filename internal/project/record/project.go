@@ -37,29 +37,32 @@ func (f File) Verdict(c workload.Container, all []api.Placement) workload.Verdic
 // Joins detects that another machine has run --join for one of this node's projects.
 //
 // A local project is a candidate if its Joined flag is unset, but another machine has set the flag for the same project
-// name. The first result names the candidates that really are shared with another machine. The second names those whose
-// name matches only by coincidence.
+// name. The first result has a change for each candidate that really is shared with another machine. The second names
+// those whose name matches only by coincidence.
 //
 // The placements function is called only if there is a candidate.
-func (f File) Joins(published []project.Published, placements func() []api.Placement) (joined, unrelated []string) {
+func (f File) Joins(published []project.Published, placements func() []api.Placement) (joined []api.PlacementChange, unrelated []string) {
 	for _, own := range f.Projects {
 		namesakeIsJoined := slices.ContainsFunc(published, func(p project.Published) bool { return p.Joined && p.Project == own.Project })
-		switch {
-		case own.Joined || !namesakeIsJoined:
-		case len(f.ProjectOf(own.Project, placements()).Members()) > 1:
-			joined = append(joined, own.Project)
-		default:
+		if own.Joined || !namesakeIsJoined {
+			continue
+		}
+		if p := f.ProjectOf(own.Project, placements()); len(p.Members()) > 1 {
+			joined = append(joined, p.Acceptance())
+		} else {
 			unrelated = append(unrelated, own.Project)
 		}
 	}
 	return joined, unrelated
 }
 
-// MarkJoins sets the Joined flag of the projects in the first list, and replaces f.Unrelated with the second list. Both
-// lists come from Joins.
-func (f *File) MarkJoins(joined, unrelated []string) {
-	for i, own := range f.Projects {
-		f.Projects[i].Joined = own.Joined || slices.Contains(joined, own.Project)
+// MarkJoins applies the changes in the first list, and replaces f.Unrelated with the second list. Both lists come from
+// Joins.
+func (f *File) MarkJoins(joined []api.PlacementChange, unrelated []string) {
+	for _, change := range joined {
+		if i := slices.IndexFunc(f.Projects, func(p api.Placement) bool { return p.Project == change.Project }); i >= 0 {
+			f.Projects[i] = project.Changed(f.Projects[i], change)
+		}
 	}
 	f.Unrelated = unrelated
 }

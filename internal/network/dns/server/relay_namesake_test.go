@@ -11,6 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/project"
@@ -98,6 +99,9 @@ func (b *twoHosts) add(number byte, c testContainer) (hosts []zone.Host) {
 			}
 		}
 		local.Networks = append(local.Networks, in)
+	}
+	if c.project != "" {
+		local.Networks = append(local.Networks, zone.LocalNames{Names: names})
 	}
 	if b.client == nil {
 		b.client, relay.Client = relay, hosts[0].Addr
@@ -201,7 +205,7 @@ func TestOnlyReplicasShareAName(t *testing.T) {
 }
 
 // TestNamesakeInAnotherNetwork gives the client a "db" in one of its networks, while another machine has one in apps.
-// Only a query that names the network apps may lead to that machine.
+// Only a query that names the network apps may lead to that machine, unless both "db" are in projects of one name.
 func TestNamesakeInAnotherNetwork(t *testing.T) {
 	t.Parallel()
 	db, client := testContainer{name: "db"}, testContainer{name: "client"}
@@ -219,8 +223,11 @@ func TestNamesakeInAnotherNetwork(t *testing.T) {
 	} {
 		remote := db.there()
 		remote.project = tt.client.project
-		b := newTwoHosts(Config{}, nil, tt.client, tt.local, remote)
-		for query, want := range map[string]string{"db.": byDocker, "db." + zone.Domain: tt.wantFull, "db.apps.": "there/db"} {
+		b, wantInApps := newTwoHosts(Config{}, nil, tt.client, tt.local, remote), "there/db"
+		if tt.client.project != "" {
+			wantInApps = byDocker
+		}
+		for query, want := range map[string]string{"db.": byDocker, "db." + zone.Domain: tt.wantFull, "db.apps.": wantInApps} {
 			if got := b.resolve(query, dns.TypeA); got != want {
 				t.Errorf("%s: %s leads to %q, want %q", name, query, got, want)
 			}
@@ -339,4 +346,80 @@ func TestReservationsAreSaved(t *testing.T) {
 	next.Apply(whole)
 	b.zone.Replace(next)
 	check("while the agent starts")
+}
+
+// manage turns the connected networks into managed ones.
+func (b *twoHosts) manage() {
+	b.local.Connected = nil
+	b.local.Containers = slices.DeleteFunc(slices.Clone(b.local.Containers), func(c zone.LocalContainer) bool { return c.Project == "" })
+	for i, c := range b.local.Containers {
+		b.local.Containers[i].Networks = nil
+		for _, n := range c.Networks {
+			b.local.Containers[i].Networks = append(b.local.Containers[i].Networks, zone.LocalNames{DockerNetwork: n.DockerNetwork, Names: n.Names})
+		}
+	}
+	for i := range b.client.Links {
+		b.client.Links[i].Connected = false
+	}
+	b.Apply(zone.Update{Local: new(b.local)})
+}
+
+// TestProjectsOfOneNameInManagedNetwork asks for "db" from the project shop, which the other machine has too.
+func TestProjectsOfOneNameInManagedNetwork(t *testing.T) {
+	t.Parallel()
+	const own, other = "here/shop-db-1", "there/shop-db-1"
+	client, db, blogDB := testContainer{name: "client", project: "shop", service: "client"}, composed("shop", "db"), composed("blog", "db")
+	labelled := db
+	labelled.label = "db"
+	joinedWith := func(node ipam.NodeID) []ipam.Placement {
+		record := api.Placement{Project: "shop", Joined: true, JoinedWith: []string{string(node)}, Services: []string{"db"}}
+		return []ipam.Placement{project.Encode(nodeB, record)}
+	}
+	for name, tt := range map[string]struct {
+		containers     []testContainer
+		records        []ipam.Placement
+		want, wantFull string
+	}{
+		"both run":                   {[]testContainer{client, db, db.there()}, nil, byDocker, own},
+		"its own is stopped":         {[]testContainer{client, db.down(), db.there()}, nil, byDocker, ""},
+		"stopped beside a third":     {[]testContainer{client, db.down(), blogDB, db.there()}, nil, "", ""},
+		"its own is in no cluster":   {[]testContainer{client.in("apps", "private"), db.in("private"), db.there()}, nil, byDocker, ""},
+		"its own is in a second":     {[]testContainer{client.in("apps", "back"), db.in("back"), db.there()}, nil, byDocker, own},
+		"it has none":                {[]testContainer{client, db.there(), blogDB.there()}, nil, other, other},
+		"a client of no project":     {[]testContainer{{name: "client"}, db, db.there()}, nil, own + " " + other, own + " " + other},
+		"replicas by label":          {[]testContainer{client, labelled, labelled.there()}, nil, own + " " + other, own + " " + other},
+		"joined":                     {[]testContainer{client, db, db.there()}, joinedWith(nodeA), own + " " + other, own + " " + other},
+		"joined by an older release": {[]testContainer{client, db.down(), db.there()}, []ipam.Placement{{Node: nodeB, Project: "shop", Joined: true}}, other, other},
+		"joined with a third":        {[]testContainer{client, db, db.there()}, joinedWith("third"), byDocker, own},
+	} {
+		b := newTwoHosts(Config{}, project.SplitsOf(slices.Values(tt.records)), tt.containers...)
+		b.Apply(zone.Update{Placed: project.SplitServices(slices.Values(tt.records), nodeA)})
+		b.manage()
+		for query, want := range map[string]string{"db.": tt.want, "db." + zone.Domain: tt.wantFull} {
+			if got := b.resolve(query, dns.TypeA); got != want {
+				t.Errorf("%s: %s leads to %q, want %q", name, query, got, want)
+			}
+		}
+	}
+}
+
+// TestRecreatedServiceInManagedNetwork removes the local "db" of a project that the other machine has too.
+func TestRecreatedServiceInManagedNetwork(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		db := composed("shop", "db")
+		b := newTwoHosts(Config{}, nil, testContainer{name: "client", project: "shop"}, db.down(), db.there())
+		b.manage()
+		time.Sleep(2 * zone.RemovalGrace)
+		b.client.DockerNames = nil
+		b.Apply(zone.Update{Local: &zone.Local{Node: nodeA, Containers: b.local.Containers[:1]}})
+		for _, want := range []string{byDocker, "there/shop-db-1"} {
+			for _, query := range []string{"db.", "shop-db-1."} {
+				if got := b.resolve(query, dns.TypeA); got != want {
+					t.Errorf("%s leads to %q, want %q", query, got, want)
+				}
+			}
+			time.Sleep(zone.RemovalGrace + time.Second)
+		}
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/testx/dnstest"
 	"stellar.io/stellar/ipam"
 )
@@ -28,6 +29,7 @@ func TestAnswerInDocker(t *testing.T) {
 	}
 	s.Apply(zone.Update{
 		Settings: &zone.Settings{Listen: addr("10.65.0.1")}, Networks: []zone.Network{{Name: "shop-default", Prefix: netip.MustParsePrefix("10.64.0.0/16")}},
+		Splits: project.Splits{"shop": {nodeA, nodeB}},
 		Hosts: []zone.Host{
 			host(2, "app", "shop-default", 0), host(3, "web-1", "shop-default", 0, "web"), host(2, "web-2", "shop-default", 1, "web"),
 			host(4, "cache", "shop-default", 0, "labelled"), host(5, "late", "shop-default", 0), host(3, "db", "shop-default", 1),

@@ -99,11 +99,21 @@ func (in Inventory) Reserved(name string, client netip.Addr) (Reserved, bool) {
 		r = z.reservationIn(short, network, &asker)
 	}
 	if r == nil {
-		return Reserved{}, false
+		return z.reservedInProject(name, &asker)
 	}
 	admits := func(h Host) bool {
 		isUnreserved := h.Network != "" && !z.containers.connects(h.Network)
 		return r.admits(h) || isUnreserved && r.search(v.networks) == HostName(r.short, h.Network)
 	}
 	return Reserved{Owners: r.owners, Admits: admits}, true
+}
+
+// reservedInProject is Inventory.Reserved for a name that only the client's compose project keeps from other machines.
+func (z *Zone) reservedInProject(name string, client *Host) (Reserved, bool) {
+	scope := z.scopeOf(name, client)
+	if len(scope.owners) == 0 {
+		short, _ := splitHostName(name)
+		scope = z.scopeOf(short, client)
+	}
+	return Reserved{Owners: scope.owners, Admits: func(h Host) bool { return !scope.hides(h) }}, len(scope.owners) > 0
 }

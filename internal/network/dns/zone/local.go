@@ -15,11 +15,12 @@ import (
 const RemovalGrace = 2 * time.Minute
 
 // Local lists the names of this node's own containers, whether they run or not. In a connected network, such a name
-// leads only to the local container and its replicas; see reservation. A Local is immutable.
+// leads only to the local container and its replicas; see reservation. In any network, it keeps the container's compose
+// project from other machines' projects of the same name; see projectScope. A Local is immutable.
 type Local struct {
 	Node ipam.NodeID `json:"node,omitempty"`
 	// Connected lists the Stellar networks to which a Docker network of this node is connected. If there are none,
-	// Containers is empty too.
+	// Containers lists only the containers of compose projects.
 	Connected  []string         `json:"connected,omitempty"`
 	Containers []LocalContainer `json:"containers,omitempty"`
 }
@@ -40,7 +41,8 @@ type LocalContainer struct {
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// LocalNames holds a local container's names in one network.
+// LocalNames holds a local container's names in one network. A container of a compose project has one more entry, without
+// a network, for the names that it has within its project.
 type LocalNames struct {
 	DockerNetwork string   `json:"dockerNetwork,omitempty"` // empty if only Stellar has attached the container
 	Network       string   `json:"network,omitempty"`       // the Stellar network; empty unless it is a connected one
@@ -70,6 +72,9 @@ func (c LocalContainer) equal(o LocalContainer) bool {
 func (n LocalNames) sameNetwork(o LocalNames) bool {
 	return n.DockerNetwork == o.DockerNetwork && n.Network == o.Network
 }
+
+// isOfProject reports whether the names are those that a container has within its compose project.
+func (n LocalNames) isOfProject() bool { return n.sameNetwork(LocalNames{}) }
 
 func (c *LocalContainer) isExpired() bool { return !c.Expires.IsZero() && time.Now().After(c.Expires) }
 
@@ -186,9 +191,13 @@ func (z *Zone) namesToKeep(old *LocalContainer, current *localIndex) (kept []Loc
 	isRemote := func(h Host) bool { return h.Node != current.Node }
 	inSameProject := func(c *LocalContainer) bool { return c.Project == old.Project }
 	for _, n := range old.Networks {
+		networks := current.Connected
+		if n.isOfProject() {
+			networks = z.local.hostView.Sees // all networks
+		}
 		n.Names = slices.DeleteFunc(slices.Clone(n.Names), func(short string) bool {
 			hasSuccessor := slices.ContainsFunc(current.named(short, n.sameNetwork), inSameProject)
-			isContested := slices.ContainsFunc(current.Connected, func(network string) bool {
+			isContested := slices.ContainsFunc(networks, func(network string) bool {
 				full := HostName(short, network)
 				return z.hasHost(full, isRemote) || !z.departedNames[full].IsZero()
 			})
@@ -204,7 +213,8 @@ func (z *Zone) namesToKeep(old *LocalContainer, current *localIndex) (kept []Loc
 // noteDeparture remembers the names that another machine's container shared with local containers, when that container
 // leaves the zone. Two updaters with one schedule remove both machines' containers at the same time. The caller has locked z.
 func (z *Zone) noteDeparture(old Host) {
-	if old.Node == z.containers.Node || !z.containers.connects(old.Network) {
+	mayBeHidden := z.containers.connects(old.Network) || old.Project != ""
+	if old.Node == z.containers.Node || !mayBeHidden {
 		return
 	}
 	for _, short := range slices.Concat(old.ownNames(), old.sharedNames()) {

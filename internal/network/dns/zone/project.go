@@ -192,8 +192,10 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	if network == "" {
 		r = z.reservationFor(short, new(z.viewOf(client)))
 	}
-	isProjectOn := func(node ipam.NodeID) bool { return r == nil || r.isProjectOn(node) }
-	isPlaced := network == "" && z.placed.has(asker.Project, short) && isProjectOn("")
+	scope := z.scopeOf(short, &asker)
+	isProjectOn := func(node ipam.NodeID) bool { return scope.includesNode(node) && (r == nil || r.isProjectOn(node)) }
+	placedCounts := scope.includesPlaced() && (r == nil || r.isSplit())
+	isPlaced := network == "" && z.placed.has(asker.Project, short) && placedCounts
 	if isPlaced && z.placed.isRemote(asker.Project, short) {
 		return true
 	}
@@ -213,6 +215,8 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 		full := HostName(short, network)
 		projectHasName := z.hasHost(full, isOwn) || slices.Contains(z.stopped[asker.Project], full)
 		lastNode, seen := z.lastNodeOf(asker.Project, full)
+		// An unrelated project's service of this name replaces the memory of the client's own service.
+		isLocalService = isLocalService || seen && scope.isStoppedHere()
 		seen = seen && isProjectOn(lastNode)
 		stoppedElsewhere := seen && lastNode != asker.Node && !projectHasName
 		if stoppedElsewhere || z.hasHost(full, isOwnElsewhere) {
@@ -225,13 +229,17 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 }
 
 // preferProject narrows a name's addresses to the containers in the client's compose project. If the project has no
-// service or container with that name, all addresses are kept. The hosts slice is modified in place.
+// service or container with that name, all addresses are kept. An unrelated project that is named like the client's
+// counts only within projectScope. The hosts slice is modified in place.
 func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
 	asker := z.hosts.get(client)
 	name := asker.Project
 	if name == "" {
 		return hosts
 	}
+	short, _ := splitHostName(full)
+	scope := z.scopeOf(short, &asker)
+	hosts = slices.DeleteFunc(hosts, func(a netip.Addr) bool { return scope.hides(z.hosts.get(a)) })
 	member := func(a netip.Addr) bool { return z.hosts.get(a).Project == name }
 	if !z.hasService(&asker, full) && !slices.ContainsFunc(hosts, member) {
 		return hosts

@@ -103,10 +103,14 @@ func (h Host) Identity() project.Identity {
 }
 
 // isProjectOn reports whether a project on the given node that is named like the client's project is that project.
-// Pass an empty node for a service whose node is unknown.
 func (r *reservation) isProjectOn(node ipam.NodeID) bool {
 	own := project.Identity{Node: r.zone.containers.Node, Project: r.client.Project}
 	return r.zone.splits.InOneProject(own, project.Identity{Node: node, Project: own.Project})
+}
+
+// isSplit reports whether the client's project is split across machines, and is not just named like such a project.
+func (r *reservation) isSplit() bool {
+	return r.zone.splits.Includes(r.client.Project, r.zone.containers.Node)
 }
 
 // projectHasNameIn reports whether the client's project has the name in a network, even for a stopped service. In a
@@ -117,8 +121,11 @@ func (r *reservation) projectHasNameIn(network string) bool {
 	if z.hasHost(full, func(h Host) bool { return h.Project == r.client.Project && counts(h.Node) }) {
 		return true
 	}
-	lastNode, _ := z.lastNodeOf(r.client.Project, full)
-	return z.hasService(&r.client, full) && counts(lastNode)
+	if lastNode, seen := z.lastNodeOf(r.client.Project, full); seen && counts(lastNode) {
+		return true
+	}
+	isPlaced := r.isSplit() && z.placed.has(r.client.Project, r.short)
+	return z.hasService(&r.client, full) && (isPlaced || !z.containers.connects(network))
 }
 
 // search is like Zone.search for a reserved name. It returns "" if the name leads to none of the networks.
@@ -161,7 +168,7 @@ func (z *Zone) LeavesToDocker(client netip.Addr, short string, inCluster func(do
 	runsOutside := func(c *LocalContainer) bool { return !c.Stopped && !slices.ContainsFunc(c.Networks, isInCluster) }
 	isOwnElsewhere := func(h Host) bool { return r.inProject && h.Node != z.containers.Node && r.admits(h) }
 	runsElsewhereIn := func(network string) bool { return z.hasHost(HostName(short, network), isOwnElsewhere) }
-	isPlacedElsewhere := r.isProjectOn("") && z.placed.isRemote(r.client.Project, short)
+	isPlacedElsewhere := r.isSplit() && z.placed.isRemote(r.client.Project, short)
 	orderMatters := slices.ContainsFunc(r.owners, runsOutside) || r.differsOutside(isInCluster)
 	return orderMatters && !isPlacedElsewhere && !slices.ContainsFunc(v.networks, runsElsewhereIn)
 }

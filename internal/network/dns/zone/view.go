@@ -126,10 +126,11 @@ func (z *Zone) search(short string, v view) string {
 		return r.search(v.networks)
 	}
 	var stopped, foreign string
+	scope := z.scopeOf(short, &v.host)
 	for _, network := range v.networks {
 		full := HostName(short, network)
-		if project := v.host.Project; project != "" {
-			if z.hasHost(full, func(h Host) bool { return h.Project == project }) {
+		if v.host.Project != "" {
+			if z.hasHost(full, scope.includes) {
 				return full
 			}
 			if stopped == "" && z.hasService(&v.host, full) {
