@@ -19,7 +19,7 @@ const (
 
 // Setting is one choice that holds for the whole cluster.
 type Setting struct {
-	// Key is one of the constants, encrypt (auto or always) or relay (the name of the node by
+	// Key is one of the constants, encrypt (auto, remote or always) or relay (the name of the node by
 	// which others that cannot be called reach each other; the cluster chooses it).
 	Key   string `json:"key"`
 	Value string `json:"value"`

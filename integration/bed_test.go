@@ -141,6 +141,7 @@ type node struct {
 	mayLog     string // an error that the test brings about; "": none
 
 	awaitsElections bool // see withLeader
+	trustsSwitch    bool // see trustSwitch
 
 	agent *exec.Cmd
 	ended chan error
@@ -163,6 +164,7 @@ type nodeOptions struct {
 	noAgent      bool
 
 	awaitsElections bool // see node.withLeader
+	sharedSwitch    bool // strangers share the switch of testx.NewLAN, so the cluster keeps encrypt=auto
 }
 
 // startNode makes a host with a way out and starts both daemons on it.
@@ -193,7 +195,7 @@ func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 	n := &node{
 		t: t, name: string(rune('a' + host)), host: lan.Hosts[host], outside: lan.Outside, dir: dir, flags: o.flags,
 		log: filepath.Join(dir, "agent.log"), mode: cmp.Or(o.mode, suiteMode(host)), build: o.build,
-		awaitsElections: o.awaitsElections,
+		awaitsElections: o.awaitsElections, trustsSwitch: lan.PublicSwitch && !o.sharedSwitch,
 	}
 	testx.NeedContainerd(t, o.version)
 	img, err := image()

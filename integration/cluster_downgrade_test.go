@@ -8,7 +8,8 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestGoingBack takes a member back to the latest release, and to one of a lower level, by the steps of the manual.
+// TestGoingBack takes an upgraded member back to the latest release, and to one of a lower level, by the steps of the
+// manual. The server still runs that release.
 func TestGoingBack(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
@@ -19,14 +20,18 @@ func TestGoingBack(t *testing.T) {
 
 func testGoingBack(t *testing.T, to release) {
 	j := newJourney(t)
-	all := j.cluster(j.newSite(10))
-	server, home := all[0], all[1]
+	old := nodeOptions{build: to.build(t)}
+	server, home := j.newMachine(old).atPublic(1), j.newMachine(nodeOptions{}).atSite(j.newSite(10), 12)
+	server.startAgent("--init")
+	server.awaitReady()
+	home.startAgent()
+	home.joinAt(server, "192.0.2.1")
 	proxy := server.serve("proxy")
 	home.serve("app")
 	if _, err := j.types(home, "systemctl stop stellar && stellar agent reset"); err != nil {
 		t.Fatal(err)
 	}
-	home.build = to.build(t)
+	home.build = old.build
 	home.startAgent()
 	home.cli("cluster", "join", "192.0.2.1:9640", "--token-file", writeConfig(t, server.token("--replace", home.name)), "--replace", home.name)
 	home.await("app", "attached")

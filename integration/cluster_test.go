@@ -58,6 +58,9 @@ func form(nodes []*node) {
 // token makes a join token.
 func (n *node) token(flags ...string) string {
 	n.t.Helper()
+	if n.trustsSwitch {
+		n.trustSwitch()
+	}
 	return strings.TrimSpace(n.cli(append([]string{"cluster", "token", "create"}, flags...)...))
 }
 

@@ -16,26 +16,20 @@ func TestClusterUpgradeFromEarlier(t *testing.T) {
 	upgradeFrom(t, releases[:len(releases)-1])
 }
 
-// TestOldNodeJoinsNewCluster: a new cluster stores its allowed sources, so it refuses a node
-// that could not read them. With --allow-from any it stores none, and the node joins.
+// TestOldNodeJoinsNewCluster: a new cluster stores encrypt=auto, so it refuses a node that would send plain packets.
 func TestOldNodeJoinsNewCluster(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "go")
-	from := level2Release
-	lan := testx.NewLAN(t, 3)
-	restricted, open := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
-	old := newNode(t, lan, 2, nodeOptions{build: from.build(t)})
-	restricted.startAgent("--init")
-	open.startAgent("--init", "--allow-from", "any")
+	from := release{"28fd888c", 8}
+	lan := testx.NewLAN(t, 2)
+	first, old := newNode(t, lan, 0, nodeOptions{sharedSwitch: true}), newNode(t, lan, 1, nodeOptions{build: from.build(t)})
+	first.startAgent("--init")
 	old.startAgent()
-	restricted.awaitReady()
-	open.awaitReady()
-	restricted.wantListed(`"allowFrom": "none"`, "network", "inspect", "default", "-o", "json")
+	first.awaitReady()
 
-	_, err := old.tryJoin(restricted, restricted.token())
+	_, err := old.tryJoin(first, first.token())
 	if want := "version " + from.commit + " of Stellar is too old for this cluster"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("join: got %v, want %q", err, want)
 	}
-	old.join(open, open.token())
 }

@@ -1,14 +1,19 @@
 package integration
 
 import (
+	"context"
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/ipam"
 )
 
 // setEncrypt sets encrypt and returns all that the command prints.
@@ -19,6 +24,26 @@ func (n *node) setEncrypt(value string) string {
 		n.t.Fatalf("%v\n%s", err, out)
 	}
 	return string(out)
+}
+
+// trustSwitch replaces encrypt=auto by encrypt=remote, as the owner of a LAN with public addresses does. A cluster with
+// a member of an older release has no such value, and takes plain routes anyway.
+func (n *node) trustSwitch() {
+	n.t.Helper()
+	err := n.withLeader(func() error {
+		return n.ask(func(ctx context.Context, c *client.Client) error {
+			settings, err := c.Settings(ctx)
+			isDefault := slices.ContainsFunc(settings, func(s api.Setting) bool { return s.Key == ipam.SettingEncrypt && s.Value == ipam.EncryptAuto })
+			if isDefault {
+				_, err = c.ChangeSetting(ctx, api.Setting{Key: ipam.SettingEncrypt, Value: ipam.EncryptRemote})
+			}
+			return err
+		})
+	})
+	mayBeOlderRelease := n.build != "" || api.CodeOf(err) == api.CodeConflict
+	if err != nil && !mayBeOlderRelease {
+		n.t.Fatalf("set encrypt=remote: %v\n%s", err, n.tail())
+	}
 }
 
 // dropsPlainFrom waits until the node drops, or accepts, plain packets from a subnet.
@@ -87,7 +112,7 @@ func TestEncryptFailsClosed(t *testing.T) {
 	a.awaitStatus("encryption OK")
 
 	_ = b.stopAgent(syscall.SIGKILL)
-	a.setEncrypt("auto")
+	a.setEncrypt("remote")
 	a.dropsPlainFrom(subnetB, false)
 	a.takes("tunnel", b)
 	a.reaches("ca", eb.Address)

@@ -133,7 +133,7 @@ func TestFastPath(t *testing.T) {
 	a.takes("tunnel", b)
 	b.takes("tunnel", a)
 	carries(b, false)
-	a.cli("cluster", "set", "encrypt=auto", "--yes")
+	a.cli("cluster", "set", "encrypt=remote", "--yes")
 	carries(b, true)
 
 	switchTo(false)

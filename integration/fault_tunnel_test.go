@@ -57,7 +57,7 @@ func TestFaultTunnel(t *testing.T) {
 			n.host.Run(t, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter="+filter, "net.ipv4.conf.eth0.rp_filter="+filter)
 		}
 		under("to the tunnel, rp_filter "+filter, func() { path("always", "tunnel") })
-		under("to the link, rp_filter "+filter, func() { path("auto", "direct") })
+		under("to the link, rp_filter "+filter, func() { path("remote", "direct") })
 	}
 	path("always", "tunnel")
 	const kills = 5 // of each

@@ -42,7 +42,7 @@ func TestRouterAgent(t *testing.T) {
 	a, b := nodes[0], nodes[1]
 	gw := newRouter(t, s.Router)
 	gw.startAgent()
-	gw.refuses(7, "infrastructure router", "cluster", "init")
+	gw.refuses(7, "infrastructure router", "cluster", "init", "--yes")
 	joined, err := gw.tryJoin(a, a.token(), "-o", "json")
 	if err != nil {
 		t.Fatal(err)

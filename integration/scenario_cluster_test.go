@@ -161,6 +161,9 @@ func (c *scenarioCluster) form() {
 	}
 	first.cli(append([]string{"cluster", "init", "--yes"}, allowFrom(w.Networks[0])...)...)
 	first.awaitReady()
+	if !w.Old {
+		c.trustSwitches()
+	}
 	early := w.Backup != nil && !w.Backup.Equal(w.Settings)
 	if early {
 		c.backupFile, c.inBackup = first.backup(), []int{0}

@@ -132,7 +132,7 @@ func (c *scenarioCluster) administer(e scenario.Event, next *scenario.World) {
 	case scenario.SetAllowFrom:
 		server.cli("network", "set", w.Networks[e.Network].Name, "--allow-from", e.AllowFrom, timeout)
 	case scenario.ToggleEncrypt:
-		server.cli("cluster", "set", map[bool]string{true: "encrypt=always", false: "encrypt=auto"}[next.Encrypt], timeout)
+		server.cli("cluster", "set", map[bool]string{true: "encrypt=always", false: "encrypt=remote"}[next.Encrypt], timeout)
 	case scenario.ToggleIPv6:
 		c.switchIPv6(server, next.IPv6)
 	case scenario.ToggleForward, scenario.SetAllowList:
@@ -327,4 +327,14 @@ func (c *scenarioCluster) upgrade(first int) {
 			m.awaitReady()
 		}
 	}
+	c.trustSwitches()
+}
+
+// trustSwitches allows plain paths on the switches of publicPrefixes, which the model counts as the sites' own.
+func (c *scenarioCluster) trustSwitches() {
+	first := c.nodes[0]
+	first.eventually("the cluster has encrypt=remote", func() error { // An upgraded node publishes its version after its start.
+		_, err := first.run("cluster", "set", "encrypt=remote")
+		return err
+	})
 }

@@ -169,6 +169,8 @@ func commandFromPB(p *ipampb.Command) Command {
 		return setFromPB(k.Set)
 	case *ipampb.Command_SetIpv6:
 		return setIPv6FromPB(k.SetIpv6)
+	case *ipampb.Command_SetEncrypt:
+		return setEncryptFromPB(k.SetEncrypt)
 	case *ipampb.Command_SetVoters:
 		return setVotersFromPB(k.SetVoters)
 	case *ipampb.Command_SetService:

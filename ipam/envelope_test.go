@@ -39,7 +39,7 @@ func everyCommand() []Command {
 			Replace: "nodeb", Resume: true, HostRanges: []netip.Prefix{mustPrefix("172.17.0.0/16"), mustPrefix("10.0.0.0/24")},
 		},
 		JoinRouter{RegisterNode: registerCmd(3), TokenID: tokenID(1), SecretHash: hashOf(1), KeyHash: hashOf(2), Now: tokenNow},
-		DrainNode{nodeID(1), true}, SetVoters{5, nodeID(1), true},
+		DrainNode{nodeID(1), true}, SetVoters{5, nodeID(1), true}, SetEncrypt{EncryptAuto, true},
 		RaiseGeneration{7}, EndReclaim{7}, ClaimHeld{f}, factsCmd(1), Set{SettingEncrypt, EncryptAlways}, SetIPv6{new(true), ulaA},
 		SetOverride{photos, "192.0.2.7"},
 		SetService{f, addr, o, Service{"web", 8080, true}},
@@ -89,7 +89,7 @@ func TestEnvelopeZeroValues(t *testing.T) {
 		InitCluster{}, RegisterNode{}, UpdateNode{}, RemoveNode{}, ClaimSubnet{}, ReleaseSubnet{}, BindLease{},
 		MarkLease{}, ReleaseLease{}, FreeLease{}, ReserveAddress{}, UnreserveAddress{}, Tick{},
 		CreateToken{}, RevokeToken{}, JoinNode{}, JoinRouter{}, DrainNode{}, RaiseGeneration{}, EndReclaim{}, ClaimHeld{}, SetFacts{}, Set{}, SetService{}, SetLeaseNames{}, AddClient{}, RemoveClient{},
-		SetVoters{}, CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{}, ReclaimNetwork{}, ReportRevoked{},
+		SetVoters{}, SetEncrypt{}, CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{}, ReclaimNetwork{}, ReportRevoked{},
 		GrowNetwork{}, UpProject{}, DownProject{}, SetIPv6{}, SetPlacement{}, AddPortForward{}, RemovePortForward{}, SetOverride{}, PinPortForward{},
 		AddPinnedPortForward{}, UpdatePortPin{},
 	}}

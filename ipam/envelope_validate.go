@@ -102,6 +102,8 @@ func checkSizes(c Command) error {
 		return checkNodeSize(c.Node)
 	case SetVoters:
 		return checkNodeSize(c.Node)
+	case SetEncrypt:
+		return checkSize("value of encrypt", c.Value, maxID)
 	case RemoveNode:
 		return checkNodeSize(c.Node)
 	case SetFacts:
@@ -186,6 +188,8 @@ func checkContent(c Command) error {
 	case SetOverride:
 		return asInvalid(c.validate())
 	case SetVoters:
+		return c.validate()
+	case SetEncrypt:
 		return c.validate()
 	case SetIPv6:
 		return c.validate()

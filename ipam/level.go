@@ -77,6 +77,8 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.AddPinnedPortForward.namespace":  PortTargetLevel,
 	"stellar.ipam.v1.AddPinnedPortForward.masquerade": PortTargetLevel,
 	"stellar.ipam.v1.Command.update_port_pin":         PortTargetLevel,
+
+	"stellar.ipam.v1.Command.set_encrypt": EncryptLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

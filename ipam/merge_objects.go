@@ -95,6 +95,8 @@ func (m *merger) settings() error {
 				if m.out.checkSetting(key, l) != nil || l == "" {
 					value = b
 				}
+			case key == SettingEncrypt && b == "" && needsSetEncrypt(l): // The backup is from before the upgrade.
+				m.out.setRevision(o, m.live.revision(o))
 			case b == "" && !m.exact && m.backup.tombstone(o) == (Revision{}):
 				m.out.setRevision(o, m.live.revision(o))
 			default:

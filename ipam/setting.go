@@ -10,13 +10,11 @@ import (
 
 // The settings of a cluster.
 const (
-	// SettingEncrypt is EncryptAlways, or absent: only where packets pass others' networks.
+	// SettingEncrypt says which paths need the tunnel: EncryptAuto, EncryptRemote or EncryptAlways.
 	SettingEncrypt = "encrypt"
 	// SettingRelay is the id of the member by which nodes that cannot be called reach each
 	// other. The leader chooses it.
 	SettingRelay = "relay"
-
-	EncryptAlways = "always"
 
 	// SettingName begins the settings that are names of DNS: name/printer. The value has
 	// addresses with spaces between them, or one other name.
@@ -130,10 +128,13 @@ func (t *tables) checkSetting(key, value string) error {
 	return nil
 }
 
-// checkStoredSetting is checkSetting, but accepts the keys of SetIPv6, SetOverride, SetVoters, CreateNetwork and AddPortForward too.
+// checkStoredSetting is checkSetting, but accepts the values of SetEncrypt, and the keys of SetIPv6, SetOverride, SetVoters, CreateNetwork and AddPortForward too.
 func (t *tables) checkStoredSetting(key, value string) error {
 	if key == settingIPv6 || key == settingIPv6Prefix {
 		return t.checkIPv6Setting(key, value)
+	}
+	if key == SettingEncrypt && needsSetEncrypt(value) && t.cluster.Level >= EncryptLevel {
+		return nil
 	}
 	if isVoterSetting(key) {
 		return t.checkVoterSetting(key, value)

@@ -15,7 +15,7 @@ export STELLAR_DEMO_SCRIPT=$PWD/packaging/demo.sh CONTAINERD_SUPPRESS_DEPRECATIO
 dir=${STELLAR_DEMO_DIR:-/var/lib/stellar-demo}
 prefix=${STELLAR_DEMO_PREFIX:-stellar-demo}
 nodes=(a b c)
-outside=$prefix-out # the switch, and the client 192.0.2.254
+outside=$prefix-out # the switch, and the client 192.168.77.254
 testbed=.cache/testbed
 image=localhost/hello:1 # a web server that greets its client
 sudo=${SUDO_USER:+sudo }
@@ -129,7 +129,7 @@ create_machines() {
   ip netns add "$outside"
   ip -n "$outside" link set lo up
   ip -n "$outside" link add switch type bridge
-  ip -n "$outside" address add 192.0.2.254/24 dev switch
+  ip -n "$outside" address add 192.168.77.254/24 dev switch
   ip -n "$outside" link set switch up
   for node in "${nodes[@]}"; do
     i=$((i + 1))
@@ -137,9 +137,9 @@ create_machines() {
     ip -n "$prefix-$node" link set lo up
     ip -n "$prefix-$node" link add eth0 type veth peer name "port-$node" netns "$outside"
     ip -n "$outside" link set "port-$node" master switch up
-    ip -n "$prefix-$node" address add "192.0.2.$i/24" dev eth0
+    ip -n "$prefix-$node" address add "192.168.77.$i/24" dev eth0
     ip -n "$prefix-$node" link set eth0 up
-    ip -n "$prefix-$node" route add default via 192.0.2.254
+    ip -n "$prefix-$node" route add default via 192.168.77.254
   done
   for node in "${nodes[@]}"; do
     mkdir -p "$dir/$node"
@@ -162,7 +162,7 @@ form_cluster() {
   on a stellar wait ready
   for node in b c; do
     wait_for "the agent of demo-$node" test -S "$dir/$node/run/stellar.sock"
-    quiet a "stellar cluster token create | on $node stellar cluster join 192.0.2.1 --token-file -"
+    quiet a "stellar cluster token create | on $node stellar cluster join 192.168.77.1 --token-file -"
     on "$node" stellar wait ready
   done
   wait_for "three ready nodes" all_ready
@@ -181,7 +181,7 @@ reach_by_name() {
 
   say "3. A published port is open to other machines, and the container sees their addresses."
   quiet a "stellar endpoint attach web --publish 8080:80"
-  show outside "busybox wget -qO- http://192.0.2.1:8080" "hello 192.0.2.254, this is web"
+  show outside "busybox wget -qO- http://192.168.77.1:8080" "hello 192.168.77.254, this is web"
 }
 
 isolate() {

@@ -130,7 +130,7 @@ func TestDemoFails(t *testing.T) {
 	d := newDemo(t)
 	// In the demo's shells, this function replaces the client of the published port.
 	d.env = append(d.env, "BASH_FUNC_busybox%%=() { echo wrong page; }")
-	if out, err := d.try("", "up"); err == nil || !strings.Contains(out, "expected the output: hello 192.0.2.254") {
+	if out, err := d.try("", "up"); err == nil || !strings.Contains(out, "expected the output: hello 192.168.77.254") {
 		t.Errorf("the demo accepts a wrong answer: %v\n%s", err, out)
 	}
 	if _, err := os.Stat(d.dir); !os.IsNotExist(err) {

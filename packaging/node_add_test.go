@@ -175,12 +175,15 @@ func (b *bed) noValidToken() {
 	}
 }
 
+// trustLink allows plain routes between twoDebians, whose link has public addresses.
+const trustLink = "sudo stellar cluster set encrypt=remote"
+
 // TestNodeAdd: one fresh Debian gets the package, and adds another. That one is then upgraded by a
 // package, and installed and removed in each format.
 func TestNodeAdd(t *testing.T) {
 	server, machine := twoDebians(t)
 	server.typesLogged(0, "sudo apt-get install -y "+server.put(debs(t)[0]), "sudo stellar cluster init")
-	server.types("sudo stellar cluster init; echo '# of the server' | sudo tee -a /etc/stellar/config.toml")
+	server.types("sudo stellar cluster init; " + trustLink + "; echo '# of the server' | sudo tee -a /etc/stellar/config.toml")
 	before := machine.ourTraces()
 
 	machine.run("sh", "-ec", "systemctl stop containerd; rm -f /run/containerd/containerd.sock; mv /usr/bin/containerd /root")
@@ -254,7 +257,7 @@ func TestMakeInstall(t *testing.T) {
 	}
 	server.run("chown", "-R", "admin", "/srv/stellar.git")
 	before := server.ourTraces()
-	server.typesLogged(0, "git clone -q file:///srv/stellar.git src; cd src; sudo make install; sudo stellar cluster init", "is installed")
+	server.typesLogged(0, "git clone -q file:///srv/stellar.git src; cd src; sudo make install; sudo stellar cluster init; "+trustLink, "is installed")
 	machine.run("sh", "-ec", `mkdir /etc/stellar; echo 'mode = "routed"' >/etc/stellar/config.toml`)
 	server.typesLogged(0, "sudo stellar node add two --name two", "direct to two")
 	reachByName(server, machine)()
@@ -270,7 +273,7 @@ func TestMakeInstall(t *testing.T) {
 // Its rpm demands signatures, as version 6 does by default.
 func TestNodeAddInstallsRequirements(t *testing.T) {
 	server, machine := twoDebians(t)
-	server.types("sudo apt-get install -y " + server.put(debs(t)[0]) + "; sudo stellar cluster init")
+	server.types("sudo apt-get install -y " + server.put(debs(t)[0]) + "; sudo stellar cluster init; " + trustLink)
 	// The machine has no network, so the distribution's packages come from a directory.
 	download := exec.CommandContext(t.Context(), "sh", "-ec", `apt-get download containerd nftables
 		for deb in *.deb; do dpkg-deb -f "$deb"; printf 'Filename: ./%s\nSize: %s\nSHA256: %.64s\n\n' "$deb" "$(stat -c %s "$deb")" "$(sha256sum "$deb")"; done >Packages

@@ -51,6 +51,10 @@ func clusterOf(t *testing.T, nodes, settings []string) *ipam.State {
 		if key == ipam.SettingRelay {
 			value = string(id(int(value[0] - 'a')))
 		}
+		if key == ipam.SettingEncrypt && value != ipam.EncryptAlways {
+			do(ipam.SetEncrypt{Value: value})
+			continue
+		}
 		do(ipam.Set{Key: key, Value: value})
 	}
 	return s
@@ -83,6 +87,12 @@ func TestClusters(t *testing.T) {
 		{"docker0 everywhere", m{"192.0.2.1 172.17.0.1 a", "198.51.100.1 172.17.0.1 b"}, nil, m{"ab tunnel 198.51.100.1:9640 172.17.0.1:9640"}},
 		{"a vSwitch between dedicated servers", m{"192.0.2.1 10.1.0.1 a", "198.51.100.1 10.1.0.2 a"}, nil, m{"ab direct 10.1.0.2", "ba direct 10.1.0.1"}},
 		{"by IPv6 alone", m{"[2001:db8::1] - a", "[2001:db8:1::1] - b"}, nil, m{"ab tunnel [2001:db8:1::1]:9640"}},
+		{"public addresses on one switch", m{"192.0.2.1 192.0.2.1 a", "192.0.2.2 192.0.2.2 a"}, m{"encrypt=auto"}, m{"ab tunnel 192.0.2.2:9640"}},
+		{"public addresses on a switch of one's own", m{"192.0.2.1 192.0.2.1 a", "192.0.2.2 192.0.2.2 a"}, m{"encrypt=remote"}, m{"ab direct 192.0.2.2"}},
+		{"public addresses, and one has no WireGuard", m{"192.0.2.1 192.0.2.1 a", "192.0.2.2 old"}, m{"encrypt=auto"}, m{"ab none"}},
+		{"one public address on a private switch", m{"10.0.0.1 10.0.0.1 a", "100.64.0.2 100.64.0.2 a", "192.0.2.3 192.0.2.3 a"}, m{"encrypt=auto"}, m{"ab direct 100.64.0.2", "ac tunnel 192.0.2.3:9640"}},
+		{"private addresses behind a 1:1 NAT", m{"192.0.2.1 10.0.0.1 a", "192.0.2.2 10.0.0.2 a"}, m{"encrypt=auto"}, m{"ab direct 10.0.0.2"}},
+		{"private addresses without WireGuard", m{"192.168.1.1 old", "192.168.1.2 old"}, m{"encrypt=auto"}, m{"ab direct 192.168.1.2"}},
 		{"encrypted on one switch", m{"192.0.2.1 192.0.2.1 a", "192.0.2.2 192.0.2.2 a"}, m{"encrypt=always"}, m{"ab tunnel 192.0.2.2:9640"}},
 		{"encrypted, and one has no WireGuard", m{"192.0.2.1 192.0.2.1 a", "192.0.2.2 old"}, m{"encrypt=always"}, m{"ab none", "ba none"}},
 		{"encrypted in one home", m{"192.0.2.1 192.0.2.1 a", "203.0.113.1 192.168.1.2 b hidden", "203.0.113.1 192.168.1.3 b hidden"}, m{"encrypt=always", "relay=a"}, m{"bc tunnel 192.168.1.3:9640", "ab tunnel"}},

@@ -19,6 +19,9 @@ const (
 	NoPath Path = "none"
 )
 
+// Plain reports whether packets on the path are unencrypted.
+func (p Path) Plain() bool { return p == Direct || p == Router }
+
 // Side is one of two nodes, as far as the path between them follows from it.
 type Side struct {
 	// LAN names the link that the node is on, where the switch passes packets from
@@ -35,12 +38,16 @@ type Side struct {
 	Legacy bool
 	// NoIPv6: the node's host has IPv6 disabled, or cannot set it up.
 	NoIPv6 bool
+	// Public: the node's address on its link is public, so strangers may share that link.
+	Public bool
 }
 
 // Policy is what the cluster asks of all paths.
 type Policy struct {
 	// Encrypt: no packet of a container leaves its node in plain text.
 	Encrypt bool
+	// EncryptPublic: no packet of a container passes a link with public addresses in plain text.
+	EncryptPublic bool
 	// Relay: a node that others can call passes packets on between hidden ones.
 	Relay bool
 	// IPv6 is the cluster's prefix; zero: IPv6 is off. RelayNoIPv6 is the relay's Side.NoIPv6.
@@ -48,18 +55,26 @@ type Policy struct {
 	RelayNoIPv6 bool
 }
 
+// distrusts reports whether the policy forbids plain packets between two nodes because one of them has a public address.
+func (p Policy) distrusts(a, b Side) bool { return p.EncryptPublic && (a.Public || b.Public) }
+
 // Between is the path between two nodes and why it is that one. It follows from what
 // is replicated alone, and is the same from both ends: with two different answers a
 // packet would find its way and its reply would not.
 func Between(a, b Side, p Policy) (Path, string) {
 	tunnels := a.Tunnels && b.Tunnels
+	mayBePlain := !p.Encrypt && !p.distrusts(a, b)
+	whyEncrypted := "a link with public addresses is not trusted"
+	if p.Encrypt {
+		whyEncrypted = "all is to be encrypted"
+	}
 	switch {
-	case !p.Encrypt && a.Routed && b.Routed:
+	case mayBePlain && a.Routed && b.Routed:
 		return Router, "both name a router"
-	case !p.Encrypt && a.LAN == b.LAN:
+	case mayBePlain && a.LAN == b.LAN:
 		return Direct, "on one link"
-	case !tunnels && p.Encrypt:
-		return NoPath, "all is to be encrypted, and one of the two has no WireGuard"
+	case !tunnels && !mayBePlain:
+		return NoPath, whyEncrypted + ", and " + WhyNoTunnel
 	case !tunnels:
 		// As before there were tunnels: it works if they are on one link after all.
 		return Direct, WhyNoTunnel
@@ -69,13 +84,11 @@ func Between(a, b Side, p Policy) (Path, string) {
 		return NoPath, WhyNoRelay
 	case a.Hidden && b.Hidden:
 		return Relay, "neither can be called"
-	case a.LAN == b.LAN:
+	case a.LAN == b.LAN, a.Routed && b.Routed:
 		return Tunnel, whyEncrypted
 	}
 	return Tunnel, "not on one link"
 }
-
-const whyEncrypted = "all is to be encrypted"
 
 // Reasons that others decide by.
 const (

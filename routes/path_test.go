@@ -11,16 +11,18 @@ func TestBetween(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	side := func() Side {
-		return Side{LAN: []string{"", "a", "b"}[r.IntN(3)], Tunnels: r.IntN(4) > 0, Hidden: r.IntN(3) == 0, Routed: r.IntN(2) == 0, Legacy: r.IntN(3) == 0}
+		return Side{LAN: []string{"", "a", "b"}[r.IntN(3)], Tunnels: r.IntN(4) > 0, Hidden: r.IntN(3) == 0, Routed: r.IntN(2) == 0, Legacy: r.IntN(3) == 0, Public: r.IntN(2) == 0}
 	}
 	for range 100_000 {
-		a, b, p := side(), side(), Policy{Encrypt: r.IntN(3) == 0, Relay: r.IntN(2) == 0}
+		a, b, p := side(), side(), Policy{Encrypt: r.IntN(3) == 0, EncryptPublic: r.IntN(2) == 0, Relay: r.IntN(2) == 0}
 		there, why := Between(a, b, p)
 		back, _ := Between(b, a, p)
 		tunnelled := there == Tunnel || there == Relay
 		switch {
 		case there != back:
 			t.Fatalf("%+v, %+v, %+v: %s there, %s back", a, b, p, there, back)
+		case p.EncryptPublic && (a.Public || b.Public) && there.Plain():
+			t.Fatalf("%+v, %+v, %+v: %s on a public link", a, b, p, there)
 		case why == "":
 			t.Fatalf("%+v, %+v, %+v: %s for no reason", a, b, p, there)
 		case tunnelled && !(a.Tunnels && b.Tunnels), p.Encrypt && (there == Direct || there == Router), there == Router && !(a.Routed && b.Routed), there == Tunnel && a.Hidden && b.Hidden && (a.LAN != b.LAN || a.Legacy || b.Legacy),

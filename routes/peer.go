@@ -25,6 +25,7 @@ func (policy Policy) Peers(s *ipam.State, self ipam.NodeID) (peers []Peer) {
 		other := SideOf(s, m.ID)
 		p.SameLAN, p.Bare = own.LAN == other.LAN, !own.Tunnels || !other.Tunnels
 		p.Path, p.Why = Between(own, other, policy)
+		p.Distrusted = policy.distrusts(own, other)
 		p.IPv6 = policy.ipv6Between(own, other)
 		peers = append(peers, p)
 	}
@@ -113,9 +114,10 @@ func (policy Policy) TunnelPeers(s *ipam.State, self ipam.NodeID) (peers []tunne
 // PolicyOf is what the cluster asks of all paths.
 func PolicyOf(s *ipam.State) Policy {
 	relay, _ := s.Facts(ipam.NodeID(s.Setting(ipam.SettingRelay)))
+	encrypt := s.Setting(ipam.SettingEncrypt)
 	return Policy{
-		Encrypt: s.Setting(ipam.SettingEncrypt) == ipam.EncryptAlways, Relay: relay.Key != [32]byte{} && !relay.Hidden,
-		IPv6: s.IPv6(), RelayNoIPv6: relay.NoIPv6,
+		Encrypt: encrypt == ipam.EncryptAlways, EncryptPublic: encrypt == ipam.EncryptAuto,
+		Relay: relay.Key != [32]byte{} && !relay.Hidden, IPv6: s.IPv6(), RelayNoIPv6: relay.NoIPv6,
 	}
 }
 
@@ -146,12 +148,26 @@ func SideOf(s *ipam.State, id ipam.NodeID) Side {
 	m, _ := s.Node(id)
 	f, _ := s.Facts(id)
 	router, _ := s.RouterOf(id)
-	return Side{LAN: f.LAN, Tunnels: f.Key != [32]byte{}, Hidden: f.Hidden, Routed: router.IsValid(), Legacy: m.Version.Level() < lanTunnelLevel, NoIPv6: f.NoIPv6}
+	return Side{
+		LAN: f.LAN, Tunnels: f.Key != [32]byte{}, Hidden: f.Hidden, Routed: router.IsValid(),
+		Legacy: m.Version.Level() < lanTunnelLevel, NoIPv6: f.NoIPv6, Public: isPublic(s.LinkOf(m)),
+	}
 }
+
+// isPublic reports whether addr is a unicast address outside the private ranges. Both ends of a path must agree on the
+// result, so a change needs a new value of ipam.SettingEncrypt.
+func isPublic(addr netip.Addr) bool {
+	return addr.IsGlobalUnicast() && !addr.IsPrivate() && !sharedAddressSpace.Contains(addr.Unmap())
+}
+
+// sharedAddressSpace is the range of RFC 6598, which carrier-grade NATs and VPNs use.
+var sharedAddressSpace = netip.MustParsePrefix("100.64.0.0/10")
 
 // NeedsRelay reports whether some pair of nodes has no path without a relay. It is a pure function.
 func NeedsRelay(s *ipam.State) bool {
 	policy := Policy{Encrypt: PolicyOf(s).Encrypt || s.IPv6().IsValid(), Relay: true}
+	// An upgraded cluster without a value gets its relay before the leader stores the default.
+	policy.EncryptPublic = s.Setting(ipam.SettingEncrypt) != ipam.EncryptRemote
 	var hidden []Side // distinct
 	for m := range s.Nodes() {
 		side := SideOf(s, m.ID)
@@ -171,11 +187,30 @@ func NeedsRelay(s *ipam.State) bool {
 }
 
 // RouterOf returns the router to which self sends what it has no other route for; zero: none,
-// also where nothing may leave a node in plain text.
-func RouterOf(s *ipam.State, self ipam.NodeID) netip.Addr {
-	if PolicyOf(s).Encrypt {
+// also where nothing may leave the node in plain text.
+func RouterOf(s *ipam.State, self ipam.NodeID) netip.Addr { return PolicyOf(s).Router(s, self) }
+
+// Router is RouterOf under a policy that may differ from the state's.
+func (policy Policy) Router(s *ipam.State, self ipam.NodeID) netip.Addr {
+	if policy.Encrypt || policy.distrusts(SideOf(s, self), Side{}) {
 		return netip.Addr{}
 	}
 	router, _ := s.RouterOf(self)
 	return router
+}
+
+// ExposedPeers returns the nodes with which self exchanges plain packets that encrypt=auto would forbid. It is a pure
+// function.
+func ExposedPeers(s *ipam.State, self ipam.NodeID) (peers []ipam.Node) {
+	own, policy, auto := SideOf(s, self), PolicyOf(s), Policy{EncryptPublic: true}
+	for m := range s.Nodes() {
+		if m.ID == self || m.Removed || m.Role == ipam.RoleRouter {
+			continue
+		}
+		other := SideOf(s, m.ID)
+		if path, _ := Between(own, other, policy); path.Plain() && auto.distrusts(own, other) {
+			peers = append(peers, m)
+		}
+	}
+	return peers
 }

@@ -101,6 +101,8 @@ type Peer struct {
 	SameLAN bool       // the node is on this one's link, where the switch passes packets of containers
 	Bare    bool       // the node, or this one, has no tunnel: then SameLAN is only supposed
 	MTU     int        // of packets that reach the node by a tunnel; 0: that of the device
+	// Distrusted: the node, or this one, has a public address on its link, and the policy therefore forbids plain packets.
+	Distrusted bool
 	// Quarantined: the subnet is nobody's to use; it gets no route, so that the
 	// network's own answers "unreachable".
 	Quarantined bool

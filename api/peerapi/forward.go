@@ -161,7 +161,7 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 		return admin, ""
 	// Servers'.
 	case ipam.JoinNode, ipam.JoinRouter, ipam.ReleaseSubnet, ipam.CreateToken, ipam.RevokeToken, ipam.EndReclaim, ipam.SetVoters,
-		ipam.CreateNetwork, ipam.SetNetwork, ipam.RemoveNetwork, ipam.AllowNetwork, ipam.DenyNetwork, ipam.SetIPv6,
+		ipam.CreateNetwork, ipam.SetNetwork, ipam.RemoveNetwork, ipam.AllowNetwork, ipam.DenyNetwork, ipam.SetIPv6, ipam.SetEncrypt,
 		ipam.AddPortForward, ipam.AddPinnedPortForward, ipam.RemovePortForward, ipam.SetOverride:
 		return admin, ""
 	}

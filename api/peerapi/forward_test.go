@@ -62,7 +62,7 @@ func TestForgedNodeInEveryCommand(t *testing.T) {
 	cluster := map[string]bool{
 		"JoinNode": true, "JoinRouter": true, "RegisterNode": true, "ReleaseSubnet": true, "CreateToken": true, "RevokeToken": true, "EndReclaim": true, "Set": true, "SetVoters": true,
 		"RemoveNode": true, "DrainNode": true, "RemoveClient": true,
-		"CreateNetwork": true, "SetNetwork": true, "RemoveNetwork": true, "AllowNetwork": true, "DenyNetwork": true, "SetIPv6": true,
+		"CreateNetwork": true, "SetNetwork": true, "RemoveNetwork": true, "AllowNetwork": true, "DenyNetwork": true, "SetIPv6": true, "SetEncrypt": true,
 	}
 	leaders := map[string]bool{"InitCluster": true, "Tick": true, "RaiseGeneration": true}
 	never := map[string]bool{"JoinNode": true, "JoinRouter": true, "RegisterNode": true, "SetVoters": true}

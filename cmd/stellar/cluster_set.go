@@ -31,7 +31,8 @@ func (a *app) clusterSetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set [KEY=VALUE]", Short: "Show or change cluster-wide settings", Args: cobra.MaximumNArgs(1),
 		Long: "Without an argument, shows all settings.\n\n" +
-			"  encrypt=auto        encrypt container traffic that leaves the nodes' LAN\n" +
+			"  encrypt=auto        encrypt container traffic, except on a LAN with private addresses\n" +
+			"  encrypt=remote      encrypt container traffic, except on a LAN with any addresses\n" +
 			"  encrypt=always      encrypt all container traffic between nodes, or drop it\n" +
 			"  ipv6=on|off         give containers IPv6 addresses too, running ones included\n" +
 			"  ipv6-prefix=PREFIX  take them from this unique local prefix, not a random one\n\n" +

@@ -6,16 +6,25 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 )
 
-// tunnelProbeTimeout is how long another member may take to probe its tunnels.
-const tunnelProbeTimeout = 8 * time.Second
+const (
+	// tunnelProbeTimeout is how long another member may take to probe its tunnels.
+	tunnelProbeTimeout = 8 * time.Second
+	// adoptInterval is the time between two inspections of the setting encrypt. It grows to maxAdoptInterval while
+	// tunnels do not answer.
+	adoptInterval, maxAdoptInterval = 2 * time.Second, 30 * time.Second
+)
 
 var _ server.TunnelProber = (*Node)(nil)
 
@@ -32,19 +41,54 @@ func (p *parts) blockPlain() error {
 
 // runWays maintains the paths to the peers until ctx ends.
 //
-// When encrypt=always is turned on, unencrypted traffic stays allowed for a few seconds while the peers switch to the
+// When the setting encrypt forbids unencrypted traffic, that traffic stays allowed for a few seconds while the peers switch to the
 // tunnel. If the agent stops during this grace period, runWays blocks that traffic at once, because nothing would block
 // it while the agent is down.
 func (p *parts) runWays(ctx context.Context) error {
-	err := p.Ways.Run(ctx, p.Routes.Changed)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return p.Ways.Run(ctx, p.Routes.Changed) })
+	g.Go(func() error { return p.adoptEncryptDefault(ctx) })
+	err := g.Wait()
 	if p.Ways.EndGrace() {
 		err = errors.Join(err, p.blockPlain())
 	}
 	return err
 }
 
-// ProbeTunnels implements server.TunnelProber. All members probe at the same time, because a
-// node behind a NAT has to start the handshake.
+// adoptEncryptDefault stores encrypt=auto in an upgraded cluster that has no value, as soon as that cuts no traffic. It
+// acts only while this node leads, and runs until ctx ends.
+func (p *parts) adoptEncryptDefault(ctx context.Context) error {
+	for failures := 0; chans.Wait(ctx, chans.TickWithin(backoff.Delay(failures, adoptInterval, maxAdoptInterval))); {
+		var affected []reach.Pair
+		pending := false
+		if p.Leads() {
+			p.View(func(s *ipam.State) { affected, pending = reach.PendingDefault(s) })
+		}
+		if !pending {
+			failures = 0
+			continue
+		}
+		if err := p.storeEncryptDefault(ctx, affected); err != nil {
+			p.log.Debug("encrypt=auto is not stored yet", "err", err)
+			failures++
+		}
+	}
+	return nil
+}
+
+// storeEncryptDefault stores encrypt=auto if the tunnels of the affected pairs answer.
+func (p *parts) storeEncryptDefault(ctx context.Context, affected []reach.Pair) error {
+	if len(affected) > 0 && !reach.TunnelsAnswer(affected, p.probeAllTunnels(ctx)) {
+		return errors.New("a tunnel on a link with public addresses does not answer")
+	}
+	if _, err := p.ProposeOnce(ctx, ipam.SetEncrypt{Value: ipam.EncryptAuto, IfUnset: true}); err != nil {
+		return err
+	}
+	p.log.Info("links with public addresses now take the tunnel", "pairs", len(affected))
+	return nil
+}
+
+// ProbeTunnels implements server.TunnelProber.
 func (n *Node) ProbeTunnels(ctx context.Context, allNodes bool) (report api.TunnelReport, err error) {
 	p, err := n.ready()
 	if err != nil {
@@ -53,6 +97,12 @@ func (n *Node) ProbeTunnels(ctx context.Context, allNodes bool) (report api.Tunn
 	if !allNodes {
 		return api.TunnelReport{Pairs: p.Ways.Probe(ctx)}, nil
 	}
+	return p.probeAllTunnels(ctx), nil
+}
+
+// probeAllTunnels has all members probe their tunnels at the same time, because a node behind a NAT has to start the
+// handshake.
+func (p *parts) probeAllTunnels(ctx context.Context) (report api.TunnelReport) {
 	own := make(chan []api.TunnelProbe, 1)
 	go func() { own <- p.Ways.Probe(ctx) }()
 	answers := membership.AskPeers(ctx, p.Member, tunnelProbeTimeout, func(ctx context.Context, c *client.Client) (api.TunnelReport, error) {
@@ -74,5 +124,5 @@ func (n *Node) ProbeTunnels(ctx context.Context, allNodes bool) (report api.Tunn
 		report.Silent = append(report.Silent, silent)
 	}
 	report.Pairs = reach.CutPairs(slices.Concat(reach.CutPairs(results), stalled))
-	return report, nil
+	return report
 }

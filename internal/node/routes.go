@@ -55,7 +55,7 @@ func (n *Node) advancePaths(p *parts) {
 func plainSubnets(w routes.Wants) (plain []netsetup.PlainSubnet) {
 	for _, peer := range w.Peers {
 		switch {
-		case w.Encrypt || peer.Quarantined || peer.Client:
+		case w.Encrypt || peer.Distrusted || peer.Quarantined || peer.Client:
 		case peer.Path == routes.Router:
 			plain = append(plain, netsetup.PlainSubnet{Prefix: peer.Subnet, Via: w.Router, Router: true})
 		case peer.Path == routes.Direct || peer.Path == "":

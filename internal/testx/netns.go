@@ -204,12 +204,15 @@ type LAN struct {
 	Outside *NetNS
 	Hosts   []*NetNS
 	Routers map[int]*NetNS // of homes, by their host
+	// PublicSwitch is true if the hosts share a switch with public addresses. A cluster takes plain routes there only
+	// with encrypt=remote.
+	PublicSwitch bool
 }
 
 // NewLAN makes a LAN of hosts; it ends with the test.
 func NewLAN(t TB, hosts int) *LAN {
 	t.Helper()
-	lan := &LAN{Outside: NewNetNS(t)}
+	lan := &LAN{Outside: NewNetNS(t), PublicSwitch: true}
 	lan.Outside.Run(t, "ip", "link", "add", "lan", "type", "bridge")
 	lan.Outside.Run(t, "ip", "address", "add", "192.0.2.254/24", "dev", "lan")
 	lan.Outside.Run(t, "ip", "link", "set", "lan", "up")

@@ -388,6 +388,7 @@ type Command struct {
 	//	*Command_PinPortForward
 	//	*Command_AddPinnedPortForward
 	//	*Command_SetVoters
+	//	*Command_SetEncrypt
 	//	*Command_UpdatePortPin
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -836,6 +837,15 @@ func (x *Command) GetSetVoters() *SetVoters {
 	return nil
 }
 
+func (x *Command) GetSetEncrypt() *SetEncrypt {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetEncrypt); ok {
+			return x.SetEncrypt
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetUpdatePortPin() *UpdatePortPin {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_UpdatePortPin); ok {
@@ -1029,6 +1039,10 @@ type Command_SetVoters struct {
 	SetVoters *SetVoters `protobuf:"bytes,46,opt,name=set_voters,json=setVoters,proto3,oneof"`
 }
 
+type Command_SetEncrypt struct {
+	SetEncrypt *SetEncrypt `protobuf:"bytes,55,opt,name=set_encrypt,json=setEncrypt,proto3,oneof"`
+}
+
 type Command_UpdatePortPin struct {
 	UpdatePortPin *UpdatePortPin `protobuf:"bytes,51,opt,name=update_port_pin,json=updatePortPin,proto3,oneof"`
 }
@@ -1122,6 +1136,8 @@ func (*Command_PinPortForward) isCommand_Kind() {}
 func (*Command_AddPinnedPortForward) isCommand_Kind() {}
 
 func (*Command_SetVoters) isCommand_Kind() {}
+
+func (*Command_SetEncrypt) isCommand_Kind() {}
 
 func (*Command_UpdatePortPin) isCommand_Kind() {}
 
@@ -2787,6 +2803,58 @@ func (x *SetVoters) GetDemoted() bool {
 	return false
 }
 
+type SetEncrypt struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Value         string                 `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"` // auto or remote
+	IfUnset       bool                   `protobuf:"varint,2,opt,name=if_unset,json=ifUnset,proto3" json:"if_unset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetEncrypt) Reset() {
+	*x = SetEncrypt{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetEncrypt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetEncrypt) ProtoMessage() {}
+
+func (x *SetEncrypt) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetEncrypt.ProtoReflect.Descriptor instead.
+func (*SetEncrypt) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *SetEncrypt) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *SetEncrypt) GetIfUnset() bool {
+	if x != nil {
+		return x.IfUnset
+	}
+	return false
+}
+
 type SetIPv6 struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	On            *bool                  `protobuf:"varint,1,opt,name=on,proto3,oneof" json:"on,omitempty"`
@@ -2797,7 +2865,7 @@ type SetIPv6 struct {
 
 func (x *SetIPv6) Reset() {
 	*x = SetIPv6{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +2877,7 @@ func (x *SetIPv6) String() string {
 func (*SetIPv6) ProtoMessage() {}
 
 func (x *SetIPv6) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +2890,7 @@ func (x *SetIPv6) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetIPv6.ProtoReflect.Descriptor instead.
 func (*SetIPv6) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetIPv6) GetOn() bool {
@@ -2853,7 +2921,7 @@ type SetService struct {
 
 func (x *SetService) Reset() {
 	*x = SetService{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +2933,7 @@ func (x *SetService) String() string {
 func (*SetService) ProtoMessage() {}
 
 func (x *SetService) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +2946,7 @@ func (x *SetService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetService.ProtoReflect.Descriptor instead.
 func (*SetService) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetService) GetFence() *Fence {
@@ -2940,7 +3008,7 @@ type SetLeaseNames struct {
 
 func (x *SetLeaseNames) Reset() {
 	*x = SetLeaseNames{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2952,7 +3020,7 @@ func (x *SetLeaseNames) String() string {
 func (*SetLeaseNames) ProtoMessage() {}
 
 func (x *SetLeaseNames) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2965,7 +3033,7 @@ func (x *SetLeaseNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLeaseNames.ProtoReflect.Descriptor instead.
 func (*SetLeaseNames) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetLeaseNames) GetFence() *Fence {
@@ -3043,7 +3111,7 @@ type AddClient struct {
 
 func (x *AddClient) Reset() {
 	*x = AddClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3123,7 @@ func (x *AddClient) String() string {
 func (*AddClient) ProtoMessage() {}
 
 func (x *AddClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3136,7 @@ func (x *AddClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddClient.ProtoReflect.Descriptor instead.
 func (*AddClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AddClient) GetFence() *Fence {
@@ -3109,7 +3177,7 @@ type RemoveClient struct {
 
 func (x *RemoveClient) Reset() {
 	*x = RemoveClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3189,7 @@ func (x *RemoveClient) String() string {
 func (*RemoveClient) ProtoMessage() {}
 
 func (x *RemoveClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3202,7 @@ func (x *RemoveClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClient.ProtoReflect.Descriptor instead.
 func (*RemoveClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemoveClient) GetNode() string {
@@ -3168,7 +3236,7 @@ type CreateNetwork struct {
 
 func (x *CreateNetwork) Reset() {
 	*x = CreateNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3248,7 @@ func (x *CreateNetwork) String() string {
 func (*CreateNetwork) ProtoMessage() {}
 
 func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3261,7 @@ func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetwork.ProtoReflect.Descriptor instead.
 func (*CreateNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CreateNetwork) GetName() string {
@@ -3273,7 +3341,7 @@ type SetNetwork struct {
 
 func (x *SetNetwork) Reset() {
 	*x = SetNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3353,7 @@ func (x *SetNetwork) String() string {
 func (*SetNetwork) ProtoMessage() {}
 
 func (x *SetNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3366,7 @@ func (x *SetNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNetwork.ProtoReflect.Descriptor instead.
 func (*SetNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetNetwork) GetName() string {
@@ -3353,7 +3421,7 @@ type RemoveNetwork struct {
 
 func (x *RemoveNetwork) Reset() {
 	*x = RemoveNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3365,7 +3433,7 @@ func (x *RemoveNetwork) String() string {
 func (*RemoveNetwork) ProtoMessage() {}
 
 func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3378,7 +3446,7 @@ func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetwork.ProtoReflect.Descriptor instead.
 func (*RemoveNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemoveNetwork) GetName() string {
@@ -3406,7 +3474,7 @@ type GrowNetwork struct {
 
 func (x *GrowNetwork) Reset() {
 	*x = GrowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3486,7 @@ func (x *GrowNetwork) String() string {
 func (*GrowNetwork) ProtoMessage() {}
 
 func (x *GrowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3499,7 @@ func (x *GrowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowNetwork.ProtoReflect.Descriptor instead.
 func (*GrowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GrowNetwork) GetNode() string {
@@ -3469,7 +3537,7 @@ type ProjectNetwork struct {
 
 func (x *ProjectNetwork) Reset() {
 	*x = ProjectNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3481,7 +3549,7 @@ func (x *ProjectNetwork) String() string {
 func (*ProjectNetwork) ProtoMessage() {}
 
 func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3494,7 +3562,7 @@ func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
 func (*ProjectNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ProjectNetwork) GetName() string {
@@ -3555,7 +3623,7 @@ type UpProject struct {
 
 func (x *UpProject) Reset() {
 	*x = UpProject{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3635,7 @@ func (x *UpProject) String() string {
 func (*UpProject) ProtoMessage() {}
 
 func (x *UpProject) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3648,7 @@ func (x *UpProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpProject.ProtoReflect.Descriptor instead.
 func (*UpProject) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UpProject) GetNode() string {
@@ -3650,7 +3718,7 @@ type DownProject struct {
 
 func (x *DownProject) Reset() {
 	*x = DownProject{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3730,7 @@ func (x *DownProject) String() string {
 func (*DownProject) ProtoMessage() {}
 
 func (x *DownProject) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3743,7 @@ func (x *DownProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownProject.ProtoReflect.Descriptor instead.
 func (*DownProject) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DownProject) GetNode() string {
@@ -3715,7 +3783,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3795,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +3808,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetPlacement) GetNode() string {
@@ -3807,7 +3875,7 @@ type ListenPort struct {
 
 func (x *ListenPort) Reset() {
 	*x = ListenPort{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3819,7 +3887,7 @@ func (x *ListenPort) String() string {
 func (*ListenPort) ProtoMessage() {}
 
 func (x *ListenPort) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3832,7 +3900,7 @@ func (x *ListenPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenPort.ProtoReflect.Descriptor instead.
 func (*ListenPort) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListenPort) GetNode() string {
@@ -3891,7 +3959,7 @@ type AddPortForward struct {
 
 func (x *AddPortForward) Reset() {
 	*x = AddPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3903,7 +3971,7 @@ func (x *AddPortForward) String() string {
 func (*AddPortForward) ProtoMessage() {}
 
 func (x *AddPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3916,7 +3984,7 @@ func (x *AddPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPortForward.ProtoReflect.Descriptor instead.
 func (*AddPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AddPortForward) GetListen() *ListenPort {
@@ -3972,7 +4040,7 @@ type PinPortForward struct {
 
 func (x *PinPortForward) Reset() {
 	*x = PinPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4052,7 @@ func (x *PinPortForward) String() string {
 func (*PinPortForward) ProtoMessage() {}
 
 func (x *PinPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4065,7 @@ func (x *PinPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinPortForward.ProtoReflect.Descriptor instead.
 func (*PinPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PinPortForward) GetNode() string {
@@ -4089,7 +4157,7 @@ type AddPinnedPortForward struct {
 
 func (x *AddPinnedPortForward) Reset() {
 	*x = AddPinnedPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4101,7 +4169,7 @@ func (x *AddPinnedPortForward) String() string {
 func (*AddPinnedPortForward) ProtoMessage() {}
 
 func (x *AddPinnedPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4114,7 +4182,7 @@ func (x *AddPinnedPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPinnedPortForward.ProtoReflect.Descriptor instead.
 func (*AddPinnedPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AddPinnedPortForward) GetAdd() *AddPortForward {
@@ -4202,7 +4270,7 @@ type UpdatePortPin struct {
 
 func (x *UpdatePortPin) Reset() {
 	*x = UpdatePortPin{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4282,7 @@ func (x *UpdatePortPin) String() string {
 func (*UpdatePortPin) ProtoMessage() {}
 
 func (x *UpdatePortPin) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4295,7 @@ func (x *UpdatePortPin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatePortPin.ProtoReflect.Descriptor instead.
 func (*UpdatePortPin) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UpdatePortPin) GetNode() string {
@@ -4288,7 +4356,7 @@ type PortTarget struct {
 
 func (x *PortTarget) Reset() {
 	*x = PortTarget{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4300,7 +4368,7 @@ func (x *PortTarget) String() string {
 func (*PortTarget) ProtoMessage() {}
 
 func (x *PortTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4313,7 +4381,7 @@ func (x *PortTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortTarget.ProtoReflect.Descriptor instead.
 func (*PortTarget) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PortTarget) GetNode() string {
@@ -4381,7 +4449,7 @@ type RemovePortForward struct {
 
 func (x *RemovePortForward) Reset() {
 	*x = RemovePortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4393,7 +4461,7 @@ func (x *RemovePortForward) String() string {
 func (*RemovePortForward) ProtoMessage() {}
 
 func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4406,7 +4474,7 @@ func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePortForward.ProtoReflect.Descriptor instead.
 func (*RemovePortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RemovePortForward) GetListen() *ListenPort {
@@ -4429,7 +4497,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4441,7 +4509,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4454,7 +4522,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Grant) GetFrom() string {
@@ -4494,7 +4562,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4574,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4587,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -4538,7 +4606,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4618,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4631,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -4583,7 +4651,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4595,7 +4663,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4608,7 +4676,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -4634,7 +4702,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4646,7 +4714,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4659,7 +4727,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -4678,7 +4746,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4690,7 +4758,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4703,7 +4771,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -4722,7 +4790,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4734,7 +4802,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4747,7 +4815,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{54}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -4768,7 +4836,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4780,7 +4848,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4793,7 +4861,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{55}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Revision) GetGeneration() uint64 {
@@ -4832,7 +4900,7 @@ type ReclaimNetwork struct {
 
 func (x *ReclaimNetwork) Reset() {
 	*x = ReclaimNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4844,7 +4912,7 @@ func (x *ReclaimNetwork) String() string {
 func (*ReclaimNetwork) ProtoMessage() {}
 
 func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4857,7 +4925,7 @@ func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
 func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{56}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReclaimNetwork) GetNode() string {
@@ -4977,7 +5045,7 @@ type ReportRevoked struct {
 
 func (x *ReportRevoked) Reset() {
 	*x = ReportRevoked{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4989,7 +5057,7 @@ func (x *ReportRevoked) String() string {
 func (*ReportRevoked) ProtoMessage() {}
 
 func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5002,7 +5070,7 @@ func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
 func (*ReportRevoked) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{57}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReportRevoked) GetNode() string {
@@ -5085,7 +5153,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xb2\x18\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xf2\x18\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -5146,7 +5214,9 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x10pin_port_forward\x18- \x01(\v2\x1f.stellar.ipam.v1.PinPortForwardH\x00R\x0epinPortForward\x12^\n" +
 	"\x17add_pinned_port_forward\x182 \x01(\v2%.stellar.ipam.v1.AddPinnedPortForwardH\x00R\x14addPinnedPortForward\x12;\n" +
 	"\n" +
-	"set_voters\x18. \x01(\v2\x1a.stellar.ipam.v1.SetVotersH\x00R\tsetVoters\x12H\n" +
+	"set_voters\x18. \x01(\v2\x1a.stellar.ipam.v1.SetVotersH\x00R\tsetVoters\x12>\n" +
+	"\vset_encrypt\x187 \x01(\v2\x1b.stellar.ipam.v1.SetEncryptH\x00R\n" +
+	"setEncrypt\x12H\n" +
 	"\x0fupdate_port_pin\x183 \x01(\v2\x1e.stellar.ipam.v1.UpdatePortPinH\x00R\rupdatePortPinB\x06\n" +
 	"\x04kind\"0\n" +
 	"\x06Prefix\x12\x12\n" +
@@ -5281,7 +5351,11 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\tSetVoters\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\x03R\x06target\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
-	"\ademoted\x18\x03 \x01(\bR\ademoted\"V\n" +
+	"\ademoted\x18\x03 \x01(\bR\ademoted\"=\n" +
+	"\n" +
+	"SetEncrypt\x12\x14\n" +
+	"\x05value\x18\x01 \x01(\tR\x05value\x12\x19\n" +
+	"\bif_unset\x18\x02 \x01(\bR\aifUnset\"V\n" +
 	"\aSetIPv6\x12\x13\n" +
 	"\x02on\x18\x01 \x01(\bH\x00R\x02on\x88\x01\x01\x12/\n" +
 	"\x06prefix\x18\x02 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefixB\x05\n" +
@@ -5536,7 +5610,7 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(Mode)(0),                    // 0: stellar.ipam.v1.Mode
 	(Role)(0),                    // 1: stellar.ipam.v1.Role
@@ -5570,36 +5644,37 @@ var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(*Set)(nil),                  // 29: stellar.ipam.v1.Set
 	(*SetOverride)(nil),          // 30: stellar.ipam.v1.SetOverride
 	(*SetVoters)(nil),            // 31: stellar.ipam.v1.SetVoters
-	(*SetIPv6)(nil),              // 32: stellar.ipam.v1.SetIPv6
-	(*SetService)(nil),           // 33: stellar.ipam.v1.SetService
-	(*SetLeaseNames)(nil),        // 34: stellar.ipam.v1.SetLeaseNames
-	(*AddClient)(nil),            // 35: stellar.ipam.v1.AddClient
-	(*RemoveClient)(nil),         // 36: stellar.ipam.v1.RemoveClient
-	(*CreateNetwork)(nil),        // 37: stellar.ipam.v1.CreateNetwork
-	(*SetNetwork)(nil),           // 38: stellar.ipam.v1.SetNetwork
-	(*RemoveNetwork)(nil),        // 39: stellar.ipam.v1.RemoveNetwork
-	(*GrowNetwork)(nil),          // 40: stellar.ipam.v1.GrowNetwork
-	(*ProjectNetwork)(nil),       // 41: stellar.ipam.v1.ProjectNetwork
-	(*UpProject)(nil),            // 42: stellar.ipam.v1.UpProject
-	(*DownProject)(nil),          // 43: stellar.ipam.v1.DownProject
-	(*SetPlacement)(nil),         // 44: stellar.ipam.v1.SetPlacement
-	(*ListenPort)(nil),           // 45: stellar.ipam.v1.ListenPort
-	(*AddPortForward)(nil),       // 46: stellar.ipam.v1.AddPortForward
-	(*PinPortForward)(nil),       // 47: stellar.ipam.v1.PinPortForward
-	(*AddPinnedPortForward)(nil), // 48: stellar.ipam.v1.AddPinnedPortForward
-	(*UpdatePortPin)(nil),        // 49: stellar.ipam.v1.UpdatePortPin
-	(*PortTarget)(nil),           // 50: stellar.ipam.v1.PortTarget
-	(*RemovePortForward)(nil),    // 51: stellar.ipam.v1.RemovePortForward
-	(*Grant)(nil),                // 52: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),         // 53: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),          // 54: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),            // 55: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),      // 56: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),           // 57: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),            // 58: stellar.ipam.v1.ClaimHeld
-	(*Revision)(nil),             // 59: stellar.ipam.v1.Revision
-	(*ReclaimNetwork)(nil),       // 60: stellar.ipam.v1.ReclaimNetwork
-	(*ReportRevoked)(nil),        // 61: stellar.ipam.v1.ReportRevoked
+	(*SetEncrypt)(nil),           // 32: stellar.ipam.v1.SetEncrypt
+	(*SetIPv6)(nil),              // 33: stellar.ipam.v1.SetIPv6
+	(*SetService)(nil),           // 34: stellar.ipam.v1.SetService
+	(*SetLeaseNames)(nil),        // 35: stellar.ipam.v1.SetLeaseNames
+	(*AddClient)(nil),            // 36: stellar.ipam.v1.AddClient
+	(*RemoveClient)(nil),         // 37: stellar.ipam.v1.RemoveClient
+	(*CreateNetwork)(nil),        // 38: stellar.ipam.v1.CreateNetwork
+	(*SetNetwork)(nil),           // 39: stellar.ipam.v1.SetNetwork
+	(*RemoveNetwork)(nil),        // 40: stellar.ipam.v1.RemoveNetwork
+	(*GrowNetwork)(nil),          // 41: stellar.ipam.v1.GrowNetwork
+	(*ProjectNetwork)(nil),       // 42: stellar.ipam.v1.ProjectNetwork
+	(*UpProject)(nil),            // 43: stellar.ipam.v1.UpProject
+	(*DownProject)(nil),          // 44: stellar.ipam.v1.DownProject
+	(*SetPlacement)(nil),         // 45: stellar.ipam.v1.SetPlacement
+	(*ListenPort)(nil),           // 46: stellar.ipam.v1.ListenPort
+	(*AddPortForward)(nil),       // 47: stellar.ipam.v1.AddPortForward
+	(*PinPortForward)(nil),       // 48: stellar.ipam.v1.PinPortForward
+	(*AddPinnedPortForward)(nil), // 49: stellar.ipam.v1.AddPinnedPortForward
+	(*UpdatePortPin)(nil),        // 50: stellar.ipam.v1.UpdatePortPin
+	(*PortTarget)(nil),           // 51: stellar.ipam.v1.PortTarget
+	(*RemovePortForward)(nil),    // 52: stellar.ipam.v1.RemovePortForward
+	(*Grant)(nil),                // 53: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),         // 54: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),          // 55: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),            // 56: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),      // 57: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),           // 58: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),            // 59: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),             // 60: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),       // 61: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),        // 62: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,   // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -5620,98 +5695,99 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	24,  // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
 	25,  // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
 	26,  // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	55,  // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	56,  // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	57,  // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	58,  // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	56,  // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	57,  // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	58,  // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	59,  // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
 	28,  // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
 	29,  // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
-	33,  // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
-	35,  // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
-	36,  // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
-	37,  // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
-	38,  // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
-	39,  // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	53,  // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	54,  // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
-	34,  // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	60,  // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
-	61,  // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
-	40,  // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
-	42,  // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
-	43,  // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
-	32,  // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
+	34,  // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
+	36,  // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
+	37,  // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
+	38,  // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
+	39,  // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
+	40,  // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
+	54,  // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	55,  // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	35,  // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
+	61,  // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	62,  // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	41,  // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
+	43,  // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
+	44,  // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
+	33,  // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
 	27,  // 39: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
-	44,  // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
-	46,  // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
-	51,  // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
+	45,  // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
+	47,  // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
+	52,  // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
 	30,  // 43: stellar.ipam.v1.Command.set_override:type_name -> stellar.ipam.v1.SetOverride
-	47,  // 44: stellar.ipam.v1.Command.pin_port_forward:type_name -> stellar.ipam.v1.PinPortForward
-	48,  // 45: stellar.ipam.v1.Command.add_pinned_port_forward:type_name -> stellar.ipam.v1.AddPinnedPortForward
+	48,  // 44: stellar.ipam.v1.Command.pin_port_forward:type_name -> stellar.ipam.v1.PinPortForward
+	49,  // 45: stellar.ipam.v1.Command.add_pinned_port_forward:type_name -> stellar.ipam.v1.AddPinnedPortForward
 	31,  // 46: stellar.ipam.v1.Command.set_voters:type_name -> stellar.ipam.v1.SetVoters
-	49,  // 47: stellar.ipam.v1.Command.update_port_pin:type_name -> stellar.ipam.v1.UpdatePortPin
-	2,   // 48: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,   // 49: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,   // 50: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,   // 51: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,   // 52: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,   // 53: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,   // 54: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,   // 55: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10,  // 56: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 57: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 58: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 59: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,   // 60: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10,  // 61: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 62: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 63: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 64: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,   // 65: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,   // 66: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,   // 67: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,   // 68: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,   // 69: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12,  // 70: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,   // 71: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12,  // 72: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,   // 73: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
-	10,  // 74: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 75: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 76: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 77: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 78: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,   // 79: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,   // 80: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,   // 81: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
-	7,   // 82: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	7,   // 83: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
-	41,  // 84: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
-	7,   // 85: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	45,  // 86: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	45,  // 87: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	59,  // 88: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
-	46,  // 89: stellar.ipam.v1.AddPinnedPortForward.add:type_name -> stellar.ipam.v1.AddPortForward
-	45,  // 90: stellar.ipam.v1.UpdatePortPin.listen:type_name -> stellar.ipam.v1.ListenPort
-	59,  // 91: stellar.ipam.v1.UpdatePortPin.added:type_name -> stellar.ipam.v1.Revision
-	50,  // 92: stellar.ipam.v1.UpdatePortPin.from:type_name -> stellar.ipam.v1.PortTarget
-	50,  // 93: stellar.ipam.v1.UpdatePortPin.to:type_name -> stellar.ipam.v1.PortTarget
-	45,  // 94: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	52,  // 95: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	52,  // 96: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10,  // 97: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	7,   // 98: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	59,  // 99: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
-	10,  // 100: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
-	7,   // 101: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	59,  // 102: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
-	52,  // 103: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
-	45,  // 104: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
-	105, // [105:105] is the sub-list for method output_type
-	105, // [105:105] is the sub-list for method input_type
-	105, // [105:105] is the sub-list for extension type_name
-	105, // [105:105] is the sub-list for extension extendee
-	0,   // [0:105] is the sub-list for field type_name
+	32,  // 47: stellar.ipam.v1.Command.set_encrypt:type_name -> stellar.ipam.v1.SetEncrypt
+	50,  // 48: stellar.ipam.v1.Command.update_port_pin:type_name -> stellar.ipam.v1.UpdatePortPin
+	2,   // 49: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,   // 50: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 51: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,   // 52: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,   // 53: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,   // 54: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,   // 55: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,   // 56: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10,  // 57: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 58: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 59: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 60: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,   // 61: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10,  // 62: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 63: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 64: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 65: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,   // 66: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 67: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,   // 68: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 69: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,   // 70: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12,  // 71: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,   // 72: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12,  // 73: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,   // 74: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
+	10,  // 75: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 76: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 77: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 78: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 79: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,   // 80: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,   // 81: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,   // 82: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
+	7,   // 83: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	7,   // 84: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
+	42,  // 85: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
+	7,   // 86: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	46,  // 87: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	46,  // 88: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	60,  // 89: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
+	47,  // 90: stellar.ipam.v1.AddPinnedPortForward.add:type_name -> stellar.ipam.v1.AddPortForward
+	46,  // 91: stellar.ipam.v1.UpdatePortPin.listen:type_name -> stellar.ipam.v1.ListenPort
+	60,  // 92: stellar.ipam.v1.UpdatePortPin.added:type_name -> stellar.ipam.v1.Revision
+	51,  // 93: stellar.ipam.v1.UpdatePortPin.from:type_name -> stellar.ipam.v1.PortTarget
+	51,  // 94: stellar.ipam.v1.UpdatePortPin.to:type_name -> stellar.ipam.v1.PortTarget
+	46,  // 95: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	53,  // 96: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	53,  // 97: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10,  // 98: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,   // 99: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	60,  // 100: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10,  // 101: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	7,   // 102: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	60,  // 103: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	53,  // 104: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	46,  // 105: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
+	106, // [106:106] is the sub-list for method output_type
+	106, // [106:106] is the sub-list for method input_type
+	106, // [106:106] is the sub-list for extension type_name
+	106, // [106:106] is the sub-list for extension extendee
+	0,   // [0:106] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -5765,17 +5841,18 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_PinPortForward)(nil),
 		(*Command_AddPinnedPortForward)(nil),
 		(*Command_SetVoters)(nil),
+		(*Command_SetEncrypt)(nil),
 		(*Command_UpdatePortPin)(nil),
 	}
-	file_ipam_ipampb_ipam_proto_msgTypes[28].OneofWrappers = []any{}
-	file_ipam_ipampb_ipam_proto_msgTypes[34].OneofWrappers = []any{}
+	file_ipam_ipampb_ipam_proto_msgTypes[29].OneofWrappers = []any{}
+	file_ipam_ipampb_ipam_proto_msgTypes[35].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   58,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -106,6 +106,7 @@ const (
 	UDPFiltered        = "udp-filtered"
 	TunnelKey          = "tunnel-key"
 	NoRelay            = "no-relay"
+	Unencrypted        = "unencrypted"
 	Router             = "router"
 	NetworkFailed      = "network-failed"
 	NetworkFull        = "network-full"
@@ -154,7 +155,7 @@ func Sysctl(ifname, key string) string {
 var Order = []string{
 	Kernel, UplinkDown, NodeAddress, AddressDuplicate, BridgeMissing, BridgeDown, GatewayMissing, Forwarding, HostLinkDown, HostLinkBridge, ContainerLinkDown, ContainerAddress, ContainerMAC, ContainerRoute, ContainerNeighbour, HostRoute,
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
-	DockerRules, BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU,
+	DockerRules, BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Unencrypted, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU,
 	FormerNode, ServiceStray, ServiceCrashed, ServiceRestarting, ServiceUnhealthy,
 	ExitBypassed, Exit, ExitSilent, ExitDNS,
 	PortForward, PortPin, PortDropped, PortSilent, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,

@@ -94,6 +94,7 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	id := membership.RandomID()
 	env := ipam.Envelope{Commands: []ipam.Command{
 		ipam.InitCluster{ClusterID: id, Network: ipam.DefaultNetwork, Prefix: s.Network, SubnetBits: s.SubnetPrefix, AllowFrom: cmp.Or(s.AllowFrom, ipam.AllowNone)},
+		ipam.SetEncrypt{Value: ipam.EncryptAuto},
 	}}
 	if s.IPv6 || s.IPv6Prefix.IsValid() {
 		env.Commands = append(env.Commands, ipam.SetIPv6{On: &s.IPv6, Prefix: cmp.Or(s.IPv6Prefix, ula.Random().Prefix())})

@@ -158,7 +158,7 @@ func (j *judgement) agent() {
 		case c.Name == cause.Discovery:
 			problem, fix := partsOf(c)
 			j.warn(c.Name, j.f.Node, problem, fix)
-		case c.Name == cause.MiddlewareMissing:
+		case c.Name == cause.MiddlewareMissing, c.Name == cause.Unencrypted:
 			problem, fix := partsOf(c)
 			j.error(c.Name, j.f.Node, problem, fix)
 		case c.Name == cause.NetworkName:

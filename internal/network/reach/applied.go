@@ -96,7 +96,7 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 	}
 	policy, frozen := a.policy(v)
 	policy.IPv6 = w.IPv6
-	w.Peers, w.Encrypt, w.Router = policy.Peers(s, cfg.Self), policy.Encrypt, netip.Addr{}
+	w.Peers, w.Encrypt, w.Router = policy.Peers(s, cfg.Self), policy.Encrypt, policy.Router(s, cfg.Self)
 	unavailable := cfg.unavailable()
 	w.Peers = slices.DeleteFunc(w.Peers, func(p routes.Peer) bool { return unavailable(p.Subnet) })
 	if !v.Overrules(a.Version.position()) { // The file is newer than the replica, so a node missing from the file was removed.
@@ -106,9 +106,6 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 		})
 	}
 	w.Others, w.Own = slices.DeleteFunc(w.Others, unavailable), slices.DeleteFunc(w.Own, unavailable)
-	if !policy.Encrypt {
-		w.Router, _ = s.RouterOf(cfg.Self)
-	}
 	if !frozen {
 		a.keepDirect(w, s, cfg.Self, now)
 		if policy.Encrypt && !a.Encrypt && a.current {
@@ -134,7 +131,7 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 		case !known || peer.Quarantined:
 		case !frozen:
 			p.apply(peer)
-		case !v.Overrules(a.Version.position()) || plain(peer.Path) && !plain(p.Path):
+		case !v.Overrules(a.Version.position()) || peer.Path.Plain() && !p.Path.Plain():
 			a.restorePath(w, peer, p)
 		}
 	}
@@ -142,14 +139,16 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 }
 
 // restorePath applies the path that the previous agent process saved for a peer. The saved path is needed because the
-// local copy of the cluster state may still lack keys, LANs or routers. Under encrypt=always, an unencrypted path is
-// never restored.
+// local copy of the cluster state may still lack keys, LANs or routers. An unencrypted path is never restored under
+// encrypt=always, or for a distrusted peer.
 func (a *applied) restorePath(w *routes.Wants, peer *routes.Peer, p peerPath) {
+	mayBePlain := !w.Encrypt && !p.Distrusted
 	switch {
 	case p.Path == routes.Tunnel, p.Path == routes.Relay:
-	case p.Path == routes.Direct && !w.Encrypt:
+	case p.Path == routes.NoPath && p.Distrusted:
+	case p.Path == routes.Direct && mayBePlain:
 		peer.Address = p.Plain.To
-	case p.Path == routes.Router && !w.Encrypt && a.Router.IsValid():
+	case p.Path == routes.Router && mayBePlain && a.Router.IsValid():
 		w.Router = a.Router
 	default:
 		return
@@ -206,13 +205,18 @@ func (a *applied) startsWaiting() (yes bool) {
 	return yes
 }
 
-// overdue returns the peers whose grace period for switching to the tunnel has expired under encrypt=always.
+// overdue returns the peers whose grace period for switching to the tunnel has expired. Under encrypt=always that may be
+// any peer. Otherwise it is a distrusted peer that has no path, or that may still be using a plain path.
 func (a *applied) overdue(now time.Time) map[string]peerPath {
-	if !a.Encrypt || now.Before(a.graceEnd) {
-		return nil
+	allClosed := a.Encrypt && !now.Before(a.graceEnd)
+	out := map[string]peerPath{}
+	for name, p := range a.Peers {
+		lacksTunnel := p.Path == routes.NoPath || p.Plain.Path != ""
+		mustSwitch := allClosed || p.Distrusted && lacksTunnel
+		if mustSwitch && now.Sub(p.since) >= graceTime {
+			out[name] = p
+		}
 	}
-	out := maps.Clone(a.Peers)
-	maps.DeleteFunc(out, func(_ string, p peerPath) bool { return now.Sub(p.since) < graceTime })
 	return out
 }
 
@@ -242,8 +246,9 @@ type TunnelOnly struct {
 
 func (a *applied) tunnelOnly(now time.Time) TunnelOnly {
 	out := TunnelOnly{Known: a.Version != version{} || len(a.Peers) > 0}
-	closed := a.Encrypt && !now.Before(a.graceEnd)
+	allClosed := a.Encrypt && !now.Before(a.graceEnd)
 	for _, p := range a.Peers {
+		closed := allClosed || p.distrustEnforced(now)
 		if closed || p.BlockOut {
 			out.To = append(out.To, p.Subnets...)
 		}
@@ -269,13 +274,23 @@ func (w *Ways) Enforce(apply func(TunnelOnly) error) error {
 	return err
 }
 
-// EndGrace ends the grace period of encrypt=always, and reports whether it was running. The agent calls it at shutdown,
-// because unencrypted traffic would otherwise stay allowed indefinitely.
+// EndGrace ends the grace periods of encrypt=always and of distrusted peers, and reports whether one was running.
+// The agent calls it at shutdown, because unencrypted traffic would otherwise stay allowed indefinitely.
 func (w *Ways) EndGrace() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	running := w.applied.Encrypt && time.Now().Before(w.applied.graceEnd)
-	w.applied.graceEnd = time.Time{}
+	return w.applied.endGrace(time.Now())
+}
+
+func (a *applied) endGrace(now time.Time) (running bool) {
+	running = a.Encrypt && now.Before(a.graceEnd)
+	a.graceEnd = time.Time{}
+	for name, p := range a.Peers {
+		if p.Distrusted && !p.distrustEnforced(now) {
+			p.since, running = time.Time{}, true
+			a.Peers[name] = p
+		}
+	}
 	return running
 }
 

@@ -68,11 +68,11 @@ func (w *Ways) pendingPeers() map[string]peerPath {
 // network. The peer cannot be using the direct path in that case.
 func (w *Ways) confirm(ctx context.Context, name string, asked peerPath) bool {
 	offLink := false
-	if !plain(asked.wanted) && asked.Plain.Path == routes.Direct {
+	if !asked.wanted.Plain() && asked.Plain.Path == routes.Direct {
 		_, onLink := w.onLink(asked.Plain.To)
 		offLink = !onLink && !connected(asked.Plain.To)
 	}
-	if !offLink && !confirms(w.routesOf(ctx, name), plain(asked.wanted)) {
+	if !offLink && !confirms(w.routesOf(ctx, name), asked.wanted.Plain()) {
 		return false
 	}
 	w.mu.Lock()
@@ -113,8 +113,8 @@ func (w *Ways) routesOf(ctx context.Context, name string) []api.Route {
 func confirms(list []api.Route, toPlain bool) bool {
 	for _, r := range list {
 		path := routes.Path(r.Path)
-		wantsPlain := plain(path) && r.PathReason != whyNoHandshake || r.PathReason == whyPeerPending
-		maySendPlain := plain(path) || r.State == string(routes.Missing)
+		wantsPlain := path.Plain() && r.PathReason != whyNoHandshake || r.PathReason == whyPeerPending
+		maySendPlain := path.Plain() || r.State == string(routes.Missing)
 		if wantsPlain != toPlain || !toPlain && maySendPlain {
 			return false
 		}

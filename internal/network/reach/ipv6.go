@@ -66,7 +66,7 @@ func (k ipv6Paths) measured(p routes.Peer) routes.IPv6Path {
 func probedPaths(applied map[string]peerPath, peers []routes.Peer) (paths map[string]peerPath, plainIPv4 map[string]bool) {
 	paths, plainIPv4 = maps.Clone(applied), map[string]bool{}
 	for _, peer := range peers {
-		if p, known := paths[peer.Node]; known && plain(p.Path) && peer.IPv6.Path == routes.Tunnel {
+		if p, known := paths[peer.Node]; known && p.Path.Plain() && peer.IPv6.Path == routes.Tunnel {
 			p.Path = routes.Tunnel
 			paths[peer.Node], plainIPv4[peer.Node] = p, true
 		}

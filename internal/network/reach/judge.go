@@ -124,6 +124,11 @@ func wireGuardRemedy() string {
 	return feature.Remedy(feature.InContainer(), feature.Missing{Feature: feature.WireGuard}) + "; then, on this node: " + cause.FixRestart()
 }
 
+// fixNoWireGuard is the fix for a node that has published no tunnel key.
+func fixNoWireGuard(node string) string {
+	return fmt.Sprintf("on node %s, or on its host if it is a container: modprobe wireguard; then restart that node's agent", node)
+}
+
 // JoinWarnings returns the warnings to show after this node has joined a cluster. It warns if the node needs a tunnel
 // but has no WireGuard.
 func (w *Ways) JoinWarnings() []string {
@@ -140,6 +145,7 @@ func (w *Ways) needsTunnel() bool {
 	var addresses []netip.Addr
 	w.cluster.View(func(s *ipam.State) {
 		encrypt = s.Setting(ipam.SettingEncrypt) == ipam.EncryptAlways
+		encrypt = encrypt || slices.ContainsFunc(routes.PeersOf(s, w.cfg.Self), func(p routes.Peer) bool { return p.Distrusted })
 		ownRouter, _ := s.RouterOf(w.cfg.Self)
 		for n := range s.Nodes() {
 			router, _ := s.RouterOf(n.ID)
@@ -167,7 +173,7 @@ func (k known) tunnelFindings() (out []cause.Finding) {
 		}
 		seen[p.Node] = true
 		_, overdue := k.overdue[p.Node]
-		awaitsTunnel := k.encrypt && p.Path == routes.NoPath && k.lack == nil
+		awaitsTunnel := (k.encrypt || p.Distrusted) && p.Path == routes.NoPath && k.lack == nil
 		switch {
 		case awaitsTunnel && k.keyless:
 			return []cause.Finding{{
@@ -184,11 +190,13 @@ func (k known) tunnelFindings() (out []cause.Finding) {
 			why := "is not on this node's LAN"
 			if k.encrypt {
 				why = "encrypt=always forbids plain text"
+			} else if p.Distrusted {
+				why = "encrypt=auto forbids plain text on a link with public addresses"
 			}
 			if k.lack == nil {
 				out = append(out, cause.Finding{
 					Code: cause.WireGuard, Subject: p.Node, Message: fmt.Sprintf("node %s has no WireGuard, and %s", p.Node, why),
-					Mend: fmt.Sprintf("on node %s, or on its host if it is a container: modprobe wireguard; then restart that node's agent", p.Node),
+					Mend: fixNoWireGuard(p.Node),
 				})
 			}
 			beyond = append(beyond, p.Node)
@@ -207,13 +215,21 @@ func (k known) tunnelFindings() (out []cause.Finding) {
 				out = append(out, f)
 			} else if !silent && k.overdue[p.Node].Plain.Path != "" {
 				out = append(out, cause.Finding{
-					Code: cause.AgentDown, Subject: p.Node, Message: fmt.Sprintf("node %s has not confirmed encrypt=always: this node drops its unencrypted packets", p.Node),
+					Code: cause.AgentDown, Subject: p.Node, Message: fmt.Sprintf("node %s has not confirmed %s: this node drops its unencrypted packets", p.Node, k.setting()),
 					Mend: cause.FixPeerAgent(p.Node),
 				})
 			}
 		}
 	}
 	return append(out, k.localTunnelFindings(beyond)...)
+}
+
+// setting names the setting that forbids plain packets to a peer.
+func (k known) setting() string {
+	if k.encrypt {
+		return "encrypt=" + ipam.EncryptAlways
+	}
+	return "encrypt=" + ipam.EncryptAuto
 }
 
 // localTunnelFindings returns the problems with this node's WireGuard device and key. The argument lists the peers that

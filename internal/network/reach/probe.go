@@ -110,7 +110,7 @@ func CutPairs(results []api.TunnelProbe) (cut []api.TunnelProbe) {
 // result has a failed probe for each peer that the node currently reaches without encryption.
 func PlainPairs(s *ipam.State, silent ipam.Node) (out []api.TunnelProbe) {
 	for _, p := range nodesOf(routes.PeersOf(s, silent.ID)) {
-		if plain(p.Path) {
+		if p.Path.Plain() {
 			out = append(out, api.TunnelProbe{Node: silent.Name, Peer: p.Node, Problem: "until the agent of " + silent.Name + " applies the setting"})
 		}
 	}

@@ -283,7 +283,7 @@ func (w *Ways) Advance(to *routes.Wants) {
 			continue
 		}
 		p.IPv6 = ipv6.measured(*p)
-		if p.MTU = w.applied.Peers[p.Node].MTU; plain(p.Path) || p.Why == whyPeerPending {
+		if p.MTU = w.applied.Peers[p.Node].MTU; p.Path.Plain() || p.Why == whyPeerPending {
 			continue
 		}
 		if p.Path == routes.Tunnel && w.dropped[p.Node] {

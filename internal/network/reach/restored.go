@@ -28,11 +28,16 @@ func (a *applied) keepDirect(w *routes.Wants, s *ipam.State, self ipam.NodeID, n
 		if a.Peers[peer.Node].Path != routes.Direct || peer.Client {
 			continue
 		}
-		if m, _ := s.NodeByName(peer.Node); w.Reclaim && (unpublished(self) || unpublished(m.ID)) {
+		m, _ := s.NodeByName(peer.Node)
+		linksKnown := !unpublished(self) && !unpublished(m.ID)
+		if peer.Distrusted && linksKnown {
+			continue
+		}
+		if w.Reclaim && !linksKnown {
 			a.settleEnd = now.Add(lanSettleTime)
 		}
 		if now.Before(a.settleEnd) && peer.Path != routes.Direct && peer.Path != routes.Router {
-			peer.Path, peer.Why, peer.SameLAN = routes.Direct, "as before the restore", true
+			peer.Path, peer.Why, peer.SameLAN, peer.Distrusted = routes.Direct, "as before the restore", true, false
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// graceTime is how long unencrypted traffic may continue after this node has applied encrypt=always. The documented limit
+	// graceTime is how long unencrypted traffic may continue after the policy has forbidden it. The documented limit
 	// is five seconds, which leaves half a second to update routes and rules.
 	graceTime = 4500 * time.Millisecond
 	// blockDelay is the time between moving a route into the tunnel and blocking plain packets to its subnet. The delay lets
@@ -25,9 +25,6 @@ const (
 	whyPeerPending = "the peer has not applied the change yet"
 )
 
-// plain reports whether packets on a path are unencrypted.
-func plain(p routes.Path) bool { return p == routes.Direct || p == routes.Router }
-
 // peerPath is this node's side of the path to one peer. The replicated state says which path is
 // wanted, but the two ends apply it at different times, and one agent may be stopped:
 //
@@ -36,13 +33,16 @@ func plain(p routes.Path) bool { return p == routes.Direct || p == routes.Router
 //   - Tunnel to plain: plain packets are accepted at once. The route moves when the peer confirms
 //     that it accepts them too, or when the tunnel is dead.
 //
-// Under encrypt=always, the switch to the tunnel is forced when the grace period ends, even without a handshake or confirmation.
+// Under encrypt=always, and for a distrusted peer, the switch to the tunnel is forced when the grace period ends, even
+// without a handshake or confirmation.
 type peerPath struct {
 	Subnets []netip.Prefix `json:"subnets"`
 	Path    routes.Path    `json:"path"` // the path currently in use
 	// BlockOut and BlockIn are true if unencrypted packets to and from Subnets, respectively, are dropped.
 	BlockOut bool `json:"blockOut,omitempty"`
 	BlockIn  bool `json:"blockIn,omitempty"`
+	// Distrusted is routes.Peer.Distrusted. The grace period of such a peer starts at since.
+	Distrusted bool `json:"distrusted,omitempty"`
 	// Plain is the unencrypted path that the peer may still be using, if any.
 	Plain plainPath `json:"plain,omitzero"`
 	// MTU is the last measured MTU of the tunnel or relay path. Zero selects the device's MTU.
@@ -78,11 +78,11 @@ type conditions struct {
 
 // step brings p up to date with the wanted path.
 func (p *peerPath) step(want routes.Peer, c conditions) {
-	if p.wanted != "" && plain(p.wanted) != plain(want.Path) {
+	if p.wanted != "" && p.wanted.Plain() != want.Path.Plain() {
 		p.since, p.asking, p.confirmed, p.offLink = c.now, false, false, false
 	}
-	p.wanted = want.Path
-	if plain(want.Path) {
+	p.wanted, p.Distrusted = want.Path, want.Distrusted
+	if want.Path.Plain() {
 		p.Plain = plainPath{Path: want.Path, From: c.link, To: want.Address, Keyless: want.Bare && want.Path == routes.Direct}
 		p.BlockOut, p.BlockIn = false, false
 		if p.Path != routes.Tunnel || !c.alive || p.confirmed {
@@ -90,32 +90,38 @@ func (p *peerPath) step(want routes.Peer, c conditions) {
 		}
 		return
 	}
-	closed := c.encrypt && !c.now.Before(c.graceEnd)
+	readdressed := p.Plain.Path == routes.Direct && (p.Plain.From != c.link || p.Plain.To != want.Address)
+	movedToPublicAddress := p.Distrusted && readdressed
+	closed := c.encrypt && !c.now.Before(c.graceEnd) || p.distrustEnforced(c.now) || movedToPublicAddress
 	hopeless := p.offLink && c.now.Sub(p.since) >= graceTime
 	awaitsHandshake := p.Path == routes.Direct && want.Path == routes.Tunnel && !c.alive
 	if awaitsHandshake && !closed && !hopeless {
 		return
 	}
-	if plain(p.Path) {
+	if p.Path.Plain() {
 		p.moved = c.now
 	}
 	p.Path = want.Path
 	settled := c.now.Sub(p.moved) >= blockDelay
-	readdressed := p.Plain.Path == routes.Direct && (p.Plain.From != c.link || p.Plain.To != want.Address)
 	peerLeftPlainPath := p.confirmed || p.Plain.Keyless || p.offLink || readdressed
 	if want.Path == routes.NoPath || settled && peerLeftPlainPath {
 		p.Plain = plainPath{}
 	}
 	p.BlockOut = closed || settled || want.Path == routes.NoPath
 	// If Stellar has no path to a peer, the operator may have added routes manually. Packets on those routes arrive
-	// unencrypted, so accept them unless encrypt=always forbids it.
-	mayBeRoutedManually := !c.encrypt && want.Path == routes.NoPath
+	// unencrypted, so accept them unless the policy forbids it.
+	mayBeRoutedManually := !c.encrypt && !p.Distrusted && want.Path == routes.NoPath
 	p.BlockIn = closed || p.Plain.Path == "" && !mayBeRoutedManually
+}
+
+// distrustEnforced reports whether the peer is distrusted, and its grace period has ended.
+func (p *peerPath) distrustEnforced(now time.Time) bool {
+	return p.Distrusted && now.Sub(p.since) >= graceTime
 }
 
 // pending reports whether p waits for the peer's confirmation.
 func (p *peerPath) pending() bool {
-	if plain(p.wanted) {
+	if p.wanted.Plain() {
 		return p.Path != p.wanted && !p.confirmed
 	}
 	leavingPlainPath := p.wanted != "" && p.Plain.Path != ""
@@ -125,7 +131,7 @@ func (p *peerPath) pending() bool {
 // deadlines returns the times at which p's timers expire. The caller must run peerPath.step again at each of these
 // times.
 func (p *peerPath) deadlines() []time.Time {
-	if plain(p.wanted) {
+	if p.wanted.Plain() {
 		return nil
 	}
 	return []time.Time{p.moved.Add(blockDelay), p.since.Add(graceTime)}
@@ -135,8 +141,8 @@ func (p *peerPath) deadlines() []time.Time {
 // or out of the tunnel is pending. In that case, apply also sets peer.Why to the reason for the delay.
 func (p *peerPath) apply(peer *routes.Peer) {
 	switch {
-	case plain(peer.Path) == plain(p.Path):
-	case plain(p.Path):
+	case peer.Path.Plain() == p.Path.Plain():
+	case p.Path.Plain():
 		peer.Path, peer.Why = p.Path, whyNoHandshake
 	default:
 		peer.Path, peer.Why = p.Path, whyPeerPending
@@ -146,6 +152,6 @@ func (p *peerPath) apply(peer *routes.Peer) {
 // sameStored reports whether p and o have the same saved fields, ignoring the MTU.
 func (p peerPath) sameStored(o peerPath) bool {
 	samePaths := p.Path == o.Path && p.Plain == o.Plain
-	sameBlocking := p.BlockOut == o.BlockOut && p.BlockIn == o.BlockIn
+	sameBlocking := p.BlockOut == o.BlockOut && p.BlockIn == o.BlockIn && p.Distrusted == o.Distrusted
 	return samePaths && sameBlocking && slices.Equal(p.Subnets, o.Subnets)
 }

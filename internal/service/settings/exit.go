@@ -8,8 +8,8 @@ import (
 
 // pathChange is a change of the settings from which the paths between nodes follow.
 type pathChange struct {
-	endsEncryption bool
-	routed         ipam.NodeID // the node that gets an infrastructure router; empty: none
+	encrypt string      // the new value of ipam.SettingEncrypt, other than always; empty: unchanged
+	routed  ipam.NodeID // the node that gets an infrastructure router; empty: none
 }
 
 // refuseLostExit returns an error if the change would replace a tunnel that an exit needs by another path.
@@ -35,7 +35,9 @@ func (c pathChange) endsTunnel(s *ipam.State, from, to ipam.NodeID) bool {
 	a, b, policy := routes.SideOf(s, from), routes.SideOf(s, to), routes.PolicyOf(s)
 	before, _ := routes.Between(a, b, policy)
 	a.Routed, b.Routed = a.Routed || from == c.routed, b.Routed || to == c.routed
-	policy.Encrypt = policy.Encrypt && !c.endsEncryption
+	if c.encrypt != "" {
+		policy.Encrypt, policy.EncryptPublic = false, c.encrypt == ipam.EncryptAuto
+	}
 	after, _ := routes.Between(a, b, policy)
 	return before == routes.Tunnel && after != routes.Tunnel
 }

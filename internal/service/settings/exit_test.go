@@ -32,7 +32,7 @@ func (c localCluster) Propose(_ context.Context, first ipam.Command, more ...ipa
 func TestPathChangeKeepsExit(t *testing.T) {
 	t.Parallel()
 	server, home := ipam.NodeID(strings.Repeat("1", 32)), ipam.NodeID(strings.Repeat("2", 32))
-	encryptAlways, encryptOff := api.Setting{Key: ipam.SettingEncrypt, Value: ipam.EncryptAlways}, api.Setting{Key: ipam.SettingEncrypt, Value: encryptAuto}
+	encryptAlways, encryptOff := api.Setting{Key: ipam.SettingEncrypt, Value: ipam.EncryptAlways}, api.Setting{Key: ipam.SettingEncrypt, Value: ipam.EncryptAuto}
 	routerOf := func(id ipam.NodeID) api.Setting {
 		return api.Setting{Key: api.SettingRouter + string(id), Value: "192.168.2.2"}
 	}

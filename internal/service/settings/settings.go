@@ -37,16 +37,13 @@ type Backend struct {
 
 var _ server.Settings = Backend{}
 
-// encryptAuto is the user-facing name of the default encryption setting, which is stored as "".
-const encryptAuto = "auto"
-
 // Settings implements server.Settings.
 func (a Backend) Settings(context.Context) ([]api.Setting, error) {
 	n, err := a.Ready()
 	if err != nil {
 		return nil, err
 	}
-	encrypt, relay := encryptAuto, ""
+	encrypt, relay := ipam.EncryptAuto, "" // The leader stores that value in an upgraded cluster.
 	var ipv6, named, routers []api.Setting
 	local := a.LocalNames()
 	n.View(func(s *ipam.State) {
@@ -77,18 +74,9 @@ func (a Backend) ChangeSetting(ctx context.Context, s api.Setting) error {
 		return a.setIPv6(ctx, n, s)
 	}
 	if s.Key != ipam.SettingEncrypt {
-		return api.Errorf(api.CodeInvalid, "%q cannot be set", s.Key).WithHint("stellar cluster set encrypt=always|auto, ipv6=on|off or ipv6-prefix=PREFIX")
+		return api.Errorf(api.CodeInvalid, "%q cannot be set", s.Key).WithHint("stellar cluster set encrypt=auto|remote|always, ipv6=on|off or ipv6-prefix=PREFIX")
 	}
-	if s.Value != encryptAuto && s.Value != ipam.EncryptAlways {
-		return api.Errorf(api.CodeInvalid, "encrypt must be auto or always, not %q", s.Value)
-	}
-	if s.Value == encryptAuto {
-		s.Value = ""
-		if err := (pathChange{endsEncryption: true}).refuseLostExit(n); err != nil {
-			return err
-		}
-	}
-	return n.Propose(ctx, ipam.Set{Key: s.Key, Value: s.Value})
+	return setEncrypt(ctx, n, s.Value)
 }
 
 // routerSettings returns a setting for each node that uses an infrastructure router.

@@ -1,0 +1,75 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// mixedCluster has a member that cannot read ipam.SetEncrypt.
+type mixedCluster struct{ localCluster }
+
+func (c mixedCluster) Propose(ctx context.Context, first ipam.Command, more ...ipam.Command) error {
+	if _, isNew := first.(ipam.SetEncrypt); isNew {
+		return raftstore.ErrOldMember
+	}
+	return c.localCluster.Propose(ctx, first, more...)
+}
+
+// pairOnLink returns a cluster with encrypt=always, whose nodes a and b share the /24 that begins with link.
+func pairOnLink(t *testing.T, link string) localCluster {
+	t.Helper()
+	commands := []ipam.Command{ipam.Set{Key: ipam.SettingEncrypt, Value: ipam.EncryptAlways}}
+	for name, host := range map[string]string{"a": "1", "b": "2"} {
+		id := ipam.NodeID(strings.Repeat(name, 32))
+		commands = append(commands,
+			ipam.RegisterNode{Node: id, Name: name, Mode: ipam.ModeBridge},
+			ipam.SetFacts{Facts: ipam.Facts{Node: id, Key: [32]byte{name[0]}, Port: 1, Link: netip.MustParseAddr(link + host)}},
+			ipam.ClaimSubnet{Node: id, Network: ipam.DefaultNetwork})
+	}
+	cluster := localCluster{ipam.New()}
+	create := ipam.InitCluster{ClusterID: strings.Repeat("0", 32), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/12"), SubnetBits: 22}
+	if err := cluster.Propose(t.Context(), create, commands...); err != nil {
+		t.Fatal(err)
+	}
+	return cluster
+}
+
+func TestSetEncryptWithOlderMember(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, link, value string
+		wantErr           error
+		want              string
+	}{
+		{"auto on a private link", "192.168.1.", ipam.EncryptAuto, nil, ""},
+		{"auto on a public link", "192.0.2.", ipam.EncryptAuto, raftstore.ErrOldMember, ipam.EncryptAlways},
+		{"remote", "192.168.1.", ipam.EncryptRemote, raftstore.ErrOldMember, ipam.EncryptAlways},
+	} {
+		cluster := mixedCluster{pairOnLink(t, tt.link)}
+		err := setEncrypt(t.Context(), cluster, tt.value)
+		if got := cluster.state.Setting(ipam.SettingEncrypt); !errors.Is(err, tt.wantErr) || got != tt.want {
+			t.Errorf("%s: stored %q (%v), want %q (%v)", tt.name, got, err, tt.want, tt.wantErr)
+		}
+	}
+}
+
+func TestExitKeepsTunnelOnPublicLink(t *testing.T) {
+	t.Parallel()
+	cluster := pairOnLink(t, "192.0.2.")
+	if err := cluster.Propose(t.Context(), ipam.SetNetwork{Name: ipam.DefaultNetwork, Exit: new("a")}); err != nil {
+		t.Fatal(err)
+	}
+	if err := setEncrypt(t.Context(), cluster, ipam.EncryptAuto); err != nil {
+		t.Errorf("encrypt=auto keeps the tunnel, but got %v", err)
+	}
+	if err := setEncrypt(t.Context(), cluster, ipam.EncryptRemote); api.CodeOf(err) != api.CodeConflict {
+		t.Errorf("encrypt=remote ends the tunnel, but got %v", err)
+	}
+}

@@ -1,0 +1,59 @@
+package ipam
+
+import (
+	"fmt"
+
+	"stellar.io/stellar/ipam/ipampb"
+)
+
+// EncryptLevel is the Level that introduced SetEncrypt.
+const EncryptLevel = 9
+
+// The values of SettingEncrypt. A cluster from before EncryptLevel may have no value. Its paths are those of
+// EncryptRemote until the leader stores EncryptAuto.
+const (
+	// EncryptRemote allows plain packets between the nodes of one link, and through an infrastructure router.
+	EncryptRemote = "remote"
+	// EncryptAuto is like EncryptRemote, but only for two nodes with private addresses.
+	EncryptAuto = "auto"
+	// EncryptAlways allows no plain packets. The command Set stores it, so that older members can follow.
+	EncryptAlways = "always"
+)
+
+// SetEncrypt stores EncryptAuto or EncryptRemote as SettingEncrypt.
+type SetEncrypt struct {
+	Value string
+	// IfUnset keeps a value that is already stored, so that the leader's default never replaces an operator's choice.
+	IfUnset bool
+}
+
+// needsSetEncrypt reports whether value is a value of SettingEncrypt that only SetEncrypt stores.
+func needsSetEncrypt(value string) bool { return value == EncryptAuto || value == EncryptRemote }
+
+func (c SetEncrypt) validate() error {
+	if !needsSetEncrypt(c.Value) {
+		return fmt.Errorf("%w: encrypt must be %q or %q, not %.64q", ErrInvalid, EncryptAuto, EncryptRemote, c.Value)
+	}
+	return nil
+}
+
+func (c SetEncrypt) apply(t *tx) Result {
+	if t.cluster.ID == "" {
+		return Result{Err: ErrNotInitialized}
+	}
+	if err := c.validate(); err != nil {
+		return Result{Err: err}
+	}
+	if !c.IfUnset || t.Setting(SettingEncrypt) == "" {
+		t.putSetting(SettingEncrypt, c.Value)
+	}
+	return Result{}
+}
+
+func (c SetEncrypt) pb() (*ipampb.Command, error) {
+	return &ipampb.Command{Kind: &ipampb.Command_SetEncrypt{SetEncrypt: &ipampb.SetEncrypt{Value: c.Value, IfUnset: c.IfUnset}}}, nil
+}
+
+func setEncryptFromPB(m *ipampb.SetEncrypt) Command {
+	return SetEncrypt{Value: m.GetValue(), IfUnset: m.GetIfUnset()}
+}
