@@ -44,6 +44,17 @@ func TestNodeNamesAcrossSites(t *testing.T) {
 		}
 	}
 
+	// The name leads through the tunnel to the ports that the node publishes and forwards, too.
+	a.publisher("published", "8080:7000")
+	nodes[2].publisher("far", "8081:7000")
+	a.forward("2200", "far:7000")
+	for _, port := range []string{"8080", "2200"} {
+		nodes[1].eventually("cb calls port "+port+" of a", func() error {
+			_, err := nodes[1].exec("cb", "timeout", "5", "probe", "call", a.dnsName()+":"+port)
+			return err
+		})
+	}
+
 	a.cli("network", "create", "staging")
 	a.in("staging", "staged")
 	for _, to := range nodes {

@@ -116,6 +116,10 @@ func TestBehindNAT(t *testing.T) {
 			return nil
 		})
 	}
+	homeLine := newWiretap(t, lan.Outside, "port4")
+	a.servePages("ca")
+	homeLine.wantNever(d.host, "192.0.2.1", d.readPages("cd", "ca", a.dnsName())...)
+
 	a.cli("node", "drain", "d")
 	a.cli("node", "drain", "d", "--off")
 	ce := e.await("ce", "attached")
@@ -179,18 +183,34 @@ func (n *node) tunnelName() string {
 	return ""
 }
 
-// TestEncryptAlways: once all is to be encrypted, no packet of a container passes the switch in
-// plain text, whatever breaks.
+// TestEncryptAlways: a switch with public addresses sees no page by default, and sees it with encrypt=remote. Once all
+// is to be encrypted, no packet of a container passes the switch in plain text, whatever breaks.
 func TestEncryptAlways(t *testing.T) {
 	t.Parallel()
 	lan := testx.NewLAN(t, 2)
-	a, b := newSiteNode(t, lan, 0, nodeOptions{}), newSiteNode(t, lan, 1, nodeOptions{mode: "routed"})
+	a, b := newSiteNode(t, lan, 0, nodeOptions{sharedSwitch: true}), newSiteNode(t, lan, 1, nodeOptions{mode: "routed"})
+	onSwitch := newWiretap(t, lan.Outside, "port2")
 	a.startAgent("--init")
 	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	ea, eb := a.start("ca"), b.start("cb")
+	b.servePages("cb")
+	onSwitch.wantNever(a.host, "192.0.2.2", a.readPages("ca", "cb", b.dnsName())...)
+	a.takes("tunnel", b)
+
+	a.cli("cluster", "set", "encrypt=remote")
 	a.takes("direct", b)
+	b.takes("direct", a)
+	a.asker("ca").becomes(b.dnsName(), "192.0.2.2")
+	page := a.readPages("ca", "cb")[0]
+	a.eventually("encrypt=remote shows the page on the switch", func() error {
+		if !onSwitch.holds(page) {
+			return errorText("the wiretap lacks " + page)
+		}
+		return nil
+	})
+
 	capture := func() {
 		lan.Outside.Run(t, "nft", "add table bridge capture; delete table bridge capture; add table bridge capture; add chain bridge capture f { type filter hook prerouting priority 0; }; add rule bridge capture f ip saddr 172.16.0.0/12 counter; add rule bridge capture f ip daddr 172.16.0.0/12 counter")
 	}

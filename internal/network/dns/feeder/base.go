@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
 )
 
 // savedZone is the zone that the server had when the agent started.
@@ -84,11 +85,11 @@ func (b base) addrsIn(k ipam.SubnetKey) iter.Seq[netip.Addr] {
 }
 
 // topology returns the networks and the machines.
-func (b base) topology() ([]zone.Network, []zone.Machine) {
+func (b base) topology(self ipam.NodeID) ([]zone.Network, []zone.Machine) {
 	if b.saved != nil {
 		return b.saved.Networks, b.saved.Machines
 	}
-	return topologyOf(b.state)
+	return topologyOf(b.state, self)
 }
 
 func (b base) records() []zone.Record {
@@ -153,11 +154,15 @@ func laptopsOf(s *ipam.State, node ipam.NodeID) (addrs []netip.Addr) {
 	return addrs
 }
 
-// withPaths returns a copy of m that also describes how to reach the machine. It fills in LAN, Link, Hidden and Overlay
-// from the replicated state.
-func withPaths(s *ipam.State, m zone.Machine) zone.Machine {
+// withPaths returns a copy of m that also describes how self reaches the machine. It fills in LAN, Link, Hidden, Overlay
+// and NoPlainPath from the replicated state.
+func withPaths(s *ipam.State, self ipam.NodeID, m zone.Machine) zone.Machine {
 	f, _ := s.Facts(m.ID)
 	m.LAN, m.Link, m.Hidden = f.LAN, f.Link, f.Hidden
+	if m.ID != self {
+		path, _ := routes.Between(routes.SideOf(s, self), routes.SideOf(s, m.ID), routes.PolicyOf(s))
+		m.NoPlainPath = !path.Plain()
+	}
 	for sub := range s.SubnetsOf(m.ID) {
 		switch {
 		case sub.Network != ipam.DefaultNetwork:

@@ -259,7 +259,7 @@ func (f *Feeder) feed(ctx context.Context) error {
 }
 
 // topologyOf returns the networks and the machines.
-func topologyOf(s *ipam.State) (networks []zone.Network, all []zone.Machine) {
+func topologyOf(s *ipam.State, self ipam.NodeID) (networks []zone.Network, all []zone.Machine) {
 	networks, all = []zone.Network{}, []zone.Machine{} // In an Update, nil would mean "unchanged".
 	if c, ok := s.Cluster(); ok {
 		sees := map[string][]string{}
@@ -275,7 +275,7 @@ func topologyOf(s *ipam.State) (networks []zone.Network, all []zone.Machine) {
 	}
 	for n := range s.Nodes() {
 		if m, ok := zone.MachineOf(n); ok {
-			all = append(all, withPaths(s, m))
+			all = append(all, withPaths(s, self, m))
 		}
 	}
 	return networks, all

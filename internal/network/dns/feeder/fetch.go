@@ -64,7 +64,7 @@ func (f *Feeder) Unfetched() (nodes []string) {
 	f.zoneMu.Lock()
 	defer f.zoneMu.Unlock()
 	var all []zone.Machine
-	f.view(func(b base) { _, all = b.topology() })
+	f.view(func(b base) { _, all = b.topology(f.cfg.Node) })
 	for _, m := range all {
 		if _, peer := f.overlay.peers[m.ID]; peer && (f.fetches[m.ID] == nil || !f.fetches[m.ID].answered) {
 			nodes = append(nodes, m.Name)

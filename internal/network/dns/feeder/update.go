@@ -84,7 +84,7 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	f.position = b.position()
 	u := zone.Update{Whole: c.all, Origin: zone.Origin{Position: f.position}}
 	if c.all || c.rest {
-		u.Networks, u.Machines = b.topology()
+		u.Networks, u.Machines = b.topology(f.cfg.Node)
 		u.IPv6, u.Placed, u.Splits = b.ipv6(), b.placedServices(f.cfg.Node), b.splits()
 	}
 	if c.all || c.rest || len(c.subnets) > 0 {

@@ -84,6 +84,8 @@ type Machine struct {
 	Hidden bool       `json:"hidden,omitempty"`
 	// Overlay is its address in its own subnet; zero if it has none.
 	Overlay netip.Addr `json:"overlay,omitzero"`
+	// NoPlainPath is true if the node that serves the zone sends this node's containers no unencrypted packets.
+	NoPlainPath bool `json:"noPlainPath,omitempty"`
 }
 
 // Network is one prefix of a network whose addresses the zone knows. A network with several

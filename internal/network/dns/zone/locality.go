@@ -113,6 +113,8 @@ func (z *Zone) reachableAddrs(m Machine, client netip.Addr) []netip.Addr {
 	elsewhere := !sameLAN && (m.Hidden || mayCollide)
 	v4 := at
 	switch {
+	case m.Overlay.IsValid() && m.NoPlainPath: // Packets to any other address of m would bypass the tunnel.
+		return []netip.Addr{m.Overlay}
 	case m.Overlay.IsValid() && (elsewhere || z.isLaptop(client)): // a laptop routes only the cluster's range
 		return []netip.Addr{m.Overlay}
 	case sameLAN && m.Link.Is4(): // m.At may be the address of a NAT router without hairpinning.

@@ -195,3 +195,21 @@ func TestNearestStaysInTheProject(t *testing.T) {
 		t.Errorf("nearest.db is %q", got)
 	}
 }
+
+// TestNodeNameStaysInTunnel checks that neither family has an address of a node that would bypass the tunnel to it.
+func TestNodeNameStaysInTunnel(t *testing.T) {
+	t.Parallel()
+	z := sitesZone(t, "home")
+	machines := z.All().Machines
+	for i := range machines {
+		machines[i].NoPlainPath = true
+	}
+	z.Apply(Update{Machines: machines})
+	for node, overlay := range map[string]string{"cloud": "172.16.0.1", "attic": "172.16.12.0", "six": "172.16.16.1"} {
+		for kind, want := range map[uint16]string{dns.TypeA: overlay, dns.TypeAAAA: ""} {
+			if got := dnstest.Values(askFrom(z, fromContainer, machineName(node), kind).RRs); got != want {
+				t.Errorf("%s of %s is %q, want %q", dns.TypeToString[kind], node, got, want)
+			}
+		}
+	}
+}
