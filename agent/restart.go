@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 	"stellar.io/stellar/netsetup"
 )
 
@@ -23,10 +24,11 @@ const (
 	restartTimeout = 10 * time.Minute
 )
 
-// sidecarRestarter restarts a sidecar in its main container's network namespace. If Config.Containers does not
-// implement this interface, the agent restarts no sidecars.
+// sidecarRestarter restarts a sidecar in its main container's network namespace, and restores restart policies. If
+// Config.Containers does not implement this interface, the agent does neither.
 type sidecarRestarter interface {
 	RestartSidecar(ctx context.Context, r events.SidecarRestart) error
+	RestoreRestartPolicy(ctx context.Context, key events.Key) error
 }
 
 // restartState tracks a container's exits and restarts. Only the container's worker accesses it.
@@ -40,12 +42,20 @@ type restartState struct {
 	last     time.Time // the time of the previous restart
 	attempts int       // the number of restarts since the last stable run
 	failures int       // the number of restarts that followed an exit
+
+	seen bool // the container has been inspected
+	// suspended means that the container's restart policy was suspended when the agent first saw the container. The command
+	// that suspended it has probably been killed. A later suspension belongs to a running command, and is left alone.
+	suspended bool
 }
 
 // inspected updates the state from containerd's latest description of the container.
 func (s *restartState) inspected(c *events.Container) {
 	s.policy, s.ended, s.failed = labels.RestartPolicyOf(c), stateOf(c.Task) == taskNone, c.ExitStatus != 0
 	s.exited, s.pending = s.ended && c.Task != nil, labels.RestartedByContainerd(c)
+	if !s.seen {
+		s.seen, s.suspended = true, c.Labels[nerdctlstate.SuspendedRestart] != ""
+	}
 }
 
 // restarter applies the policy in labels.SidecarRestart. It restarts a sidecar that has stopped, for example at a
@@ -57,6 +67,7 @@ type restarter struct {
 
 // update schedules or starts a restart if the sidecar needs it. It runs after each pass that has inspected the container.
 func (r *restarter) update(ctx context.Context) {
+	r.restorePolicy(ctx)
 	runtime, ok := r.agent.cfg.Containers.(sidecarRestarter)
 	if !ok || r.c.choice.networkOf == "" {
 		return
@@ -95,6 +106,21 @@ func (r *restarter) update(ctx context.Context) {
 		Key: r.c.Key, PID: pid, Owner: r.c.choice.networkOf, OwnerPID: ownerPID,
 		Wanted: func(c *events.Container) bool { return labels.RestartPolicyOf(c).Active },
 	})
+}
+
+// restorePolicy restores a restart policy that a killed command has left suspended, and retries after a failure.
+func (r *restarter) restorePolicy(ctx context.Context) {
+	runtime, ok := r.agent.cfg.Containers.(sidecarRestarter)
+	if !ok || !r.c.restart.suspended {
+		return
+	}
+	if err := runtime.RestoreRestartPolicy(ctx, r.c.Key); err != nil {
+		r.agent.log.Warn("cannot restore restart policy, will retry", "container", r.c.Key, "err", err)
+		r.agent.queue.addAfter(r.c.subject, maxRestartDelay)
+		return
+	}
+	r.c.restart.suspended = false
+	r.agent.log.Info("restart policy restored", "container", r.c.Key)
 }
 
 // endedForRestart reports whether the sidecar has stopped and its policy requires a restart. The policy on-failure does

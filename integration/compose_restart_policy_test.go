@@ -5,6 +5,7 @@ package integration
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -74,7 +75,7 @@ func TestComposeRemovesWithoutRestart(t *testing.T) {
 }
 
 // TestComposeInterruptedKeepsPolicy: Ctrl-C in the middle of an update leaves every container with `restart: always`. After
-// SIGKILL, the command that the manual names restores the policy.
+// SIGKILL, the next `up`, `start` or start of the agent restores the policy.
 func TestComposeInterruptedKeepsPolicy(t *testing.T) {
 	t.Parallel()
 	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
@@ -88,12 +89,54 @@ func TestComposeInterruptedKeepsPolicy(t *testing.T) {
 
 	d.write(".env", "VERSION=3\n")
 	d.compose("up", "-d")
-	d.write(".env", "VERSION=4\n")
-	if err := d.signalWhileStopping(syscall.SIGKILL, "up", "-d"); err == nil {
-		t.Fatal("up has completed before it was killed")
+	killDown := func() {
+		t.Helper()
+		if err := d.signalWhileStopping(syscall.SIGKILL, "down", "--timeout", "10"); err == nil {
+			t.Fatal("down has completed before it was killed")
+		}
+		if b.checkPolicyAlways() == nil {
+			t.Fatal("down was killed before it suspended the policy")
+		}
 	}
-	d.compose("up", "-d", "--force-recreate")
-	b.wantPolicyAlways()
+	for _, command := range [][]string{{"up", "-d"}, {"start"}} {
+		killDown()
+		d.compose(command...)
+		b.wantPolicyAlways()
+	}
+	killDown()
+	if err := b.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	b.startAgent()
+	b.eventually("the agent restores the policy", b.checkPolicyAlways)
+}
+
+// TestComposeFailedUpdateKeepsVolume: an update ends between the removal of a container and the creation of its successor,
+// as it does when it is killed there. The next `up` still passes the anonymous volume on, but not after a `down`.
+func TestComposeFailedUpdateKeepsVolume(t *testing.T) {
+	t.Parallel()
+	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	d := b.project("shop", composeServer+`services: {db: {<<: *server, volumes: [/data], user: "${DB_USER:-root}"}}`)
+	failUpdate := func() {
+		t.Helper()
+		d.write(".env", "DB_USER=missing\n")
+		if r := d.try("up", "-d"); r.code == 0 || b.nerd("ps", "-aq") != "" {
+			t.Fatalf("want a failure that leaves no container: %v", r)
+		}
+		d.write(".env", "")
+	}
+	d.compose("up", "-d")
+	b.nerd("exec", "shop-db-1", "touch", "/data/row")
+	failUpdate()
+	d.compose("up", "-d")
+	b.nerd("exec", "shop-db-1", "test", "-e", "/data/row")
+	if labels := b.nerd("namespace", "inspect", "default"); strings.Contains(labels, "io.stellar.volumes") {
+		t.Errorf("the completed handover is still recorded: %s", labels)
+	}
+	failUpdate()
+	d.compose("down")
+	d.compose("up", "-d")
+	b.nerd("exec", "shop-db-1", "test", "!", "-e", "/data/row")
 }
 
 // TestComposeSurvivesHangup: `up -d` and `down` complete although the SSH connection drops while they stop a container.
@@ -146,16 +189,24 @@ func (d *composeDir) signalWhileStopping(signal syscall.Signal, args ...string) 
 	return cmd.Wait()
 }
 
-// wantPolicyAlways checks that the node has containers, and that each has the restart policy "always".
 func (b *composeBed) wantPolicyAlways() {
+	b.t.Helper()
+	if err := b.checkPolicyAlways(); err != nil {
+		b.t.Error(err)
+	}
+}
+
+// checkPolicyAlways returns an error unless the node has containers, and each has the restart policy "always".
+func (b *composeBed) checkPolicyAlways() error {
 	b.t.Helper()
 	ids := strings.Fields(b.nerd("ps", "-aq"))
 	if len(ids) == 0 {
-		b.t.Fatal("no container is left")
+		return errors.New("no container is left")
 	}
 	for _, id := range ids {
 		if policy := b.nerd("inspect", "--format", `{{index .Config.Labels "containerd.io/restart.policy"}}`, id); policy != "always\n" {
-			b.t.Errorf("container %s has the restart policy %q", id, policy)
+			return fmt.Errorf("container %s has the restart policy %q", id, policy)
 		}
 	}
+	return nil
 }

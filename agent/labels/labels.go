@@ -48,7 +48,7 @@ const (
 func Matters(key string) bool {
 	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlstate.Prefix) || key == composeService || key == composeProject ||
 		key == nerdctlstate.AvoidAddresses || key == nerdctlstate.AvoidPorts || key == SidecarRestart || key == explicitlyStopped ||
-		key == restartStatus || key == restartPolicy || dockerstate.Matters(key)
+		key == restartStatus || key == restartPolicy || key == nerdctlstate.SuspendedRestart || dockerstate.Matters(key)
 }
 
 // Wish is what a container asks for: its trusted labels and annotations, parsed.

@@ -121,13 +121,12 @@ func (c *Compose) runUp(ctx context.Context, cl *client.Client, detached, offlin
 		c.cluster.ForgetDeleted(ctx, cl)
 		return c.exec()
 	}
-	began := time.Now()
 	err := c.runChild()
 	c.cluster.ForgetDeleted(ctx, cl)
 	if err != nil {
 		return err
 	}
-	if err := c.restartDisconnectedSidecars(ctx, began); err != nil || offline {
+	if err := c.restartDisconnectedSidecars(ctx); err != nil || offline {
 		return err
 	}
 	c.warnUnattached(ctx, cl)

@@ -3,7 +3,6 @@ package docker
 import (
 	"context"
 	"slices"
-	"time"
 )
 
 // A sidecar is a container that shares another container's network namespace. When Compose 5 recreates a service, it
@@ -36,11 +35,11 @@ func (c *Compose) predictSidecarRestarts(ctx context.Context) {
 }
 
 // restartDisconnectedSidecars restarts the sidecars that have lost their network. A sidecar shares the network
-// namespace of an owner container, and loses its network when compose restarts only the owner. Owners that started
-// before the given time are ignored.
-func (c *Compose) restartDisconnectedSidecars(ctx context.Context, since time.Time) error {
+// namespace of an owner container, and loses its network when compose restarts only the owner. That may also have
+// happened in an earlier command, which was killed before this step.
+func (c *Compose) restartDisconnectedSidecars(ctx context.Context) error {
 	for _, s := range c.sidecars(ctx) {
-		if ownerStart := s.owner.State.StartedAt; ownerStart.Before(since) || ownerStart.Before(s.container.State.StartedAt) {
+		if !s.owner.State.StartedAt.After(s.container.State.StartedAt) {
 			continue
 		}
 		c.env.Say("Restarting %s, which lost its network when compose restarted %s.", s.container.name(), s.owner.name())

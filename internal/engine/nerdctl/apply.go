@@ -27,7 +27,9 @@ func (d *deployment) startExisting(ctx context.Context, service string) error {
 	if err != nil {
 		return err
 	}
-	return d.apply(ctx, want, planStart(replicasOf(d.containers, service), o))
+	replicas := replicasOf(d.containers, service)
+	defer d.restoreRestarts(ctx, where(replicas, Container.hasSuspendedPolicy))
+	return d.apply(ctx, want, planStart(replicas, o))
 }
 
 func (d *deployment) options(ctx context.Context, want Creation) (updateOptions, error) {
@@ -93,6 +95,11 @@ func (d *deployment) replace(ctx context.Context, recreateFlag string, want Crea
 	d.stopped = append(outsiders, d.stopped...) // Prepend them, so that recover starts them last.
 	if err != nil {
 		return err
+	}
+	if len(want.Inherited) > 0 {
+		if err := d.recordHandover(ctx, want.Service, want.Inherited); err != nil {
+			return err
+		}
 	}
 	return d.create(ctx, recreateFlag, want)
 }

@@ -67,7 +67,7 @@ func (c *Compose) HasProject(ctx context.Context, name string) (bool, error) {
 func (c *Compose) Run(ctx context.Context) error {
 	err := c.run(ctx)
 	if err != nil {
-		c.restoreRestarts(ctx)
+		c.restoreRestarts(ctx, c.restartsDisabled)
 	}
 	return err
 }
@@ -129,7 +129,10 @@ func (c *Compose) runVerb(ctx context.Context, cl *client.Client) error {
 	case "start", "restart":
 		return c.start(ctx)
 	case "down":
-		return c.down(ctx, cl)
+		if err := c.down(ctx, cl); err != nil {
+			return err
+		}
+		return c.dropHandoversAfterDown(ctx)
 	case "exec":
 		return c.execIn()
 	case "config":

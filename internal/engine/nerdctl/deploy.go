@@ -64,6 +64,9 @@ func (d *deployment) addFollowers(match func(service string, dep compose.Depende
 // deploy updates the selected services. It blocks until their containers are attached and, for `compose run`, until the
 // command has exited.
 func (d *deployment) deploy(ctx context.Context, cl *client.Client) error {
+	// A killed command may have left these policies suspended. They are restored last, because containerd would otherwise
+	// start a stopped container that is about to be replaced.
+	defer d.restoreRestarts(ctx, where(d.containers, Container.hasSuspendedPolicy))
 	err := d.getImages(ctx)
 	if err == nil {
 		err = d.awaitOtherMachines(ctx, cl)
@@ -76,6 +79,9 @@ func (d *deployment) deploy(ctx context.Context, cl *client.Client) error {
 	}
 	if err == nil {
 		err = d.inOrder(ctx, d.updateNext)
+	}
+	if err == nil {
+		err = d.dropCompletedHandovers(ctx)
 	}
 	if err = d.finish(ctx, err); err != nil {
 		d.recover(context.WithoutCancel(ctx))
@@ -203,9 +209,17 @@ func (d *deployment) create(ctx context.Context, recreateFlag string, creations 
 
 // createNew creates the containers of services that have none, in one call of nerdctl.
 func (d *deployment) createNew(ctx context.Context, services []string) error {
+	unfinished, err := d.handovers(ctx)
+	if err != nil {
+		return err
+	}
 	var creations []Creation
 	for _, service := range services {
-		creations = append(creations, d.creation(service))
+		creation := d.creation(service)
+		if creation.Replicas == 1 && !d.line.Switch("renew-anon-volumes") {
+			creation.Inherited = unfinished[service]
+		}
+		creations = append(creations, creation)
 	}
 	if err := d.create(ctx, "--no-recreate", creations...); err != nil {
 		return err

@@ -142,11 +142,6 @@ func (d *deployment) attach(ctx context.Context, id string) error {
 	if d.oneOff.Terminal {
 		return d.attachTerminal(ctx, id)
 	}
-	containerd, err := events.New(events.Config{Address: d.line.Address(d.env.Getenv)})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = containerd.Close() }() // No call is still in progress.
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE)
 	defer signal.Stop(signals)
@@ -154,11 +149,13 @@ func (d *deployment) attach(ctx context.Context, id string) error {
 	if d.interactive() {
 		streams.Stdin = d.env.Stdin
 	}
-	code, err := containerd.RunTask(ctx, events.Key{Namespace: d.line.Namespace(d.env.Getenv), ID: id}, streams)
-	if err != nil {
-		return err
-	}
-	return engine.ExitCode(code)
+	return d.withContainerd(func(containerd *events.Client) error {
+		code, err := containerd.RunTask(ctx, events.Key{Namespace: d.line.Namespace(d.env.Getenv), ID: id}, streams)
+		if err != nil {
+			return err
+		}
+		return engine.ExitCode(code)
+	})
 }
 
 // attachTerminal starts a container on the terminal and returns its exit status. It reads the code from the container's

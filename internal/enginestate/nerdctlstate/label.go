@@ -28,6 +28,10 @@ const ExplicitlyStopped = "containerd.io/restart.explicitly-stopped"
 // RestartPolicy is the label in which containerd's restart monitor finds a container's policy, such as "always".
 const RestartPolicy = "containerd.io/restart.policy"
 
+// SuspendedRestart is a label that `stellar compose` sets while it has replaced a container's restart policy. Its value is
+// the policy to restore.
+const SuspendedRestart = "io.stellar.suspended-restart"
+
 // NoNetwork is the value of the Networks label for --net none. In that mode, nerdctl records other network flags but does not apply them.
 const NoNetwork = `["none"]`
 
