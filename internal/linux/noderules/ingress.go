@@ -74,7 +74,9 @@ func (b *builder) checkAllowFrom() []rules.Rule {
 		rule("pass replies", reply(), rules.Return()),
 		rule("pass connections to published ports", toPublishedPort(), rules.Return()))
 	if b.Tunnel != "" {
-		list = append(list, rule("pass packets from the tunnel", in(b.Tunnel), rules.Return()))
+		list = append(list,
+			rule("pass packets from the tunnel", in(b.Tunnel), rules.Return()),
+			rule("pass packets from the containers' foreign interfaces to nodes", rules.In(b.nodeAddrs(), rules.Destination), b.fromForeignLink(), rules.Return()))
 	}
 	list = append(list,
 		rule("pass ICMP errors", rules.ConnState.Has(rules.StateRelated), rules.Return()),

@@ -26,6 +26,15 @@ type ForeignLink struct {
 	MAC     net.HardwareAddr // The address of the container's end.
 }
 
+// fromForeignLink matches the packets from Node.ForeignLinks.
+func (b *builder) fromForeignLink() rules.Expr {
+	links := b.ip.set(rules.Set{Name: foreignLinkSet, Key: []rules.Type{rules.Ifname, rules.EtherAddr}})
+	for _, l := range b.ForeignLinks {
+		links[rules.Key(rules.Name(l.Ingress), l.MAC)] = ""
+	}
+	return slices.Concat(rules.FromEthernet(), rules.In(foreignLinkSet, rules.InName, etherSource))
+}
+
 // protectTunnelledHosts returns a rule that admits only the members of Stellar's networks to the own addresses of the
 // nodes behind the tunnel. Forwarded ports stay open to every client. IPv6 needs no such rule, because dropPlainIPv6
 // blocks all outside sources.
@@ -34,10 +43,6 @@ func (b *builder) protectTunnelledHosts() []rules.Rule {
 	if b.Tunnel == "" || len(hosts) == 0 {
 		return nil
 	}
-	links := b.ip.set(rules.Set{Name: foreignLinkSet, Key: []rules.Type{rules.Ifname, rules.EtherAddr}})
-	for _, l := range b.ForeignLinks {
-		links[rules.Key(rules.Name(l.Ingress), l.MAC)] = ""
-	}
 	toHost := slices.Concat(rules.In(b.ip.addressSet(tunnelledHostSet, hosts), rules.Destination), out(b.Tunnel))
 	return oneRule("check packets to other nodes' own addresses", toHost, b.ip.jumpIPv4("to-nodes",
 		rule("pass packets from this node's containers", fromContainers(), rules.Return()),
@@ -45,7 +50,7 @@ func (b *builder) protectTunnelledHosts() []rules.Rule {
 		rule("pass packets from peers and WireGuard clients", in(b.Tunnel), rules.Return()),
 		rule("pass replies", reply(), rules.Return()),
 		rule("pass connections to forwarded ports", translated(), rules.Return()),
-		rule("pass packets from the foreign interfaces of this node's containers", rules.FromEthernet(), rules.In(foreignLinkSet, rules.InName, etherSource), rules.Return()),
+		rule("pass packets from the foreign interfaces of this node's containers", b.fromForeignLink(), rules.Return()),
 		rule("drop requests from outside Stellar's networks", deny())))
 }
 

@@ -55,3 +55,21 @@ func TestOnlyMembersReachTunnelledHosts(t *testing.T) {
 		}
 	}
 }
+
+// TestConnectedContainerReachesNodes checks that --allow-from none, which covers the nodes' subnets, keeps a container of
+// a connected network only from the containers there.
+func TestConnectedContainerReachesNodes(t *testing.T) {
+	t.Parallel()
+	const connected = "172.18.0.2"
+	n := mixedHost()
+	n.Ingress.Allowed, n.Ingress.DefaultSources = nil, nil
+	n.ForeignLinks = []ForeignLink{{Ingress: "br-plain", MAC: endpoint(connected, true).MAC}}
+	toNode := packet{in: "br-plain", from: connected, to: "10.208.4.1"}
+	packets := []packet{toNode, {in: "br-plain", from: connected, to: "10.208.4.2"}, {in: "br-plain", from: "172.18.0.3", to: toNode.to}}
+	r := newRouter(t, mixedLinks)
+	startWriter(t, r.NetNS, n)
+	r.send(t, packets)
+	if passed := r.passed(t, packets); len(passed) != 1 || passed[toNode] == "" {
+		t.Errorf("these packets have passed: %v", passed)
+	}
+}
