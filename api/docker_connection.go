@@ -86,6 +86,4 @@ type DockerConnectionOutcome struct {
 	OtherNodes []string `json:"otherNodes,omitempty"`
 	// Discovery means that the Stellar network lists its containers and their labels for proxies.
 	Discovery bool `json:"discovery,omitempty"`
-	// GainedPorts lists the forwarded ports that newly lead to the network's containers.
-	GainedPorts []PortForward `json:"gainedPorts,omitempty"`
 }

@@ -16,13 +16,15 @@ type PortForward struct {
 	// AllowFrom lists the clients outside the cluster that may connect. It is empty if the port has no allow-list.
 	AllowFrom ipam.AllowFrom `json:"allowFrom,omitempty"`
 	// PinnedTo describes the only target to which the port may lead, besides that target's replicas, such as "service web
-	// of project shop on node home". It is empty while the port follows the name in Target.
+	// of project shop on node home". It is empty if the port has no recorded target, and is then closed.
 	PinnedTo string `json:"pinnedTo,omitempty"`
-	// Pin is the target that PinnedTo describes. Older agents leave it zero.
+	// Pin is the target that PinnedTo describes.
 	Pin ipam.PortTarget `json:"pin,omitzero"`
-	// FormerTarget is the target that the port last left for a namesake. If the port leads nowhere, it is the target to
-	// which the port last led. It is zero if there is none, and older agents leave it zero.
-	FormerTarget ipam.PortTarget `json:"formerTarget,omitzero"`
+	// Masquerade is true if the port may hide its clients' addresses from the target.
+	Masquerade bool `json:"masquerade,omitempty"`
+	// HidesClients is true if the target can only see a private address in place of each client's. Without Masquerade,
+	// only a private or a loopback port is open to such a target.
+	HidesClients bool `json:"hidesClients,omitempty"`
 	// TargetNode, Container and Address identify the container that currently receives the traffic. They are zero if
 	// there is no such container.
 	TargetNode string     `json:"targetNode"`
@@ -32,8 +34,7 @@ type PortForward struct {
 	// Problem explains why the port does not answer. It is nil if no problem is known.
 	Problem *CheckFinding `json:"problem,omitempty"`
 	// Warning is set when a port is added or removed, and the result may differ from what the user expects. For example,
-	// unrelated containers have the target's name, or the port stays open for the other protocol. In a list, it is
-	// set if FormerTarget runs again beside the present target.
+	// the port stays open for the other protocol.
 	Warning *CheckFinding `json:"warning,omitempty"`
 }
 
@@ -67,9 +68,12 @@ type PortForwardSpec struct {
 	DryRun  bool   // validate the request without applying it
 	// AllowFrom replaces the port's allow-list. ipam.AllowAny removes the list, and "" keeps it.
 	AllowFrom ipam.AllowFrom
-	// Pin pins the port to a running target: NODE, NODE/PROJECT or NODE/NAME. The target of an existing port may be in
-	// another network. If Pin is "", the port keeps its pin.
+	// Pin chooses the port's target: NODE, NODE/PROJECT or NODE/NAME. The target of an existing port may be in another
+	// network. If Pin is "", an existing port keeps its target, and a new port takes the only running target of its name.
 	Pin string
+	// Masquerade says whether the port may hide its clients' addresses from the target. If it is nil, a port that keeps
+	// its target keeps its value, and any other port may not hide them.
+	Masquerade *bool
 }
 
 // PortForwardQuery selects the checks to run when listing forwarded ports.

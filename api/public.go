@@ -43,6 +43,8 @@ type PublicPort struct {
 	TargetNode string `json:"targetNode"`        // empty if the target's node is unknown
 	// External is set if the target is an external service. It is the device's address, or ExternalHost.
 	External string `json:"external,omitempty"`
+	// HidesClients is true if the target of a masqueraded port sees a private address in place of each client's.
+	HidesClients bool `json:"hidesClients,omitempty"`
 	// Inactive says why a forwarded port leads nowhere at present. The port opens by itself when that reason ends.
 	Inactive string `json:"inactive,omitempty"`
 	// Proxy is set if the target is a reverse proxy that Stellar recognizes.

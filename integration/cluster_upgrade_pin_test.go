@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,11 +18,11 @@ import (
 )
 
 // forwardToNamesakes forwards two ports of the first node to containers of the second node, and then gives each a
-// namesake: another project's service on the same node, and an external service on the third node. Visitors call both
-// ports from then on.
+// namesake: another project's service on the same node, and an external service on the third node. Two more ports lead to
+// a container and an external service that have no namesake, and so no pin. Visitors call all ports from then on.
 //
 // Call the returned function after the upgrade. It checks that each visitor has reached the port's target, and that the
-// ports are pinned. It then removes the targets, and moves each port to the namesake with --pin.
+// ports are pinned. It then removes the first two targets, and moves each of their ports to the namesake with --pin.
 func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 	t.Helper()
 	a, b, c := nodes[0], nodes[1], nodes[2]
@@ -39,14 +40,22 @@ func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 	start(green, "green", "site")
 	c.background(c.host, probe, "respond", "namesake", "7000")
 	c.cli("service", "add", "files", "host", "--network", "default", "--port", "7000", "--yes")
+	c.cli("service", "add", "printer", "host", "--network", "default", "--port", "7000", "--yes")
+	wiki := unique("wiki")
+	start(wiki, "docs", "wiki")
+	a.forward("2206", "wiki:7000")
+	a.forward("2207", "printer:7000")
 	targets := map[string]string{"192.0.2.1:2203": site, "192.0.2.1:2204": files}
-	stop := visit(t, a.outside, targets)
+	stop, stopOthers := visit(t, a.outside, targets), visit(t, a.outside, map[string]string{"192.0.2.1:2206": wiki, "192.0.2.1:2207": "namesake"})
 	return func() {
 		t.Helper()
-		a.eventually("the ports are pinned", func() error { return a.hasReplicatedPin(b.name) })
+		a.eventually("the ports are pinned", func() error { return a.hasReplicatedPins() })
 		a.wantListed("service site of project blue on node "+b.name, "port", "ls")
 		a.wantListed("service files of project storage on node "+b.name, "port", "ls")
+		a.wantListed("service wiki of project docs on node "+b.name, "port", "ls")
+		c.wantListed(`"masquerade": true`, "port", "ls", "-o", "json")
 		stop()
+		stopOthers()
 		for address, id := range targets {
 			if err := b.containerd.Remove("default", id); err != nil {
 				t.Fatal(err)
@@ -57,7 +66,7 @@ func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 			}
 		}
 		a.forward("2203", "site:7000", "--pin", b.name+"/green")
-		a.forward("2204", "files:7000", "--pin", c.name)
+		a.forward("2204", "files:7000", "--pin", c.name, "--masquerade")
 		for address, want := range map[string]string{"192.0.2.1:2203": green, "192.0.2.1:2204": "namesake"} {
 			if out, err := a.outside.Output("timeout", "30", probe, "call", address); !strings.HasPrefix(out, want+" ") {
 				t.Errorf("after --pin, a visitor of %s gets %.40q (%v), want %s", address, out, err, want)
@@ -66,17 +75,15 @@ func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 	}
 }
 
-// wantPinRefused checks that neither an upgraded nor an old agent moves a port of forwardToNamesakes, or adds a port, with
-// a pin that an old node cannot read. target is the node of the namesake.
+// wantPinRefused checks that an upgraded agent neither moves a port of forwardToNamesakes nor adds a port, while an old node
+// cannot obey the pin. target is the node of the namesake.
 func wantPinRefused(from release, upgraded, old, listener, target *node) {
 	upgraded.t.Helper()
-	for n, want := range map[*node]string{upgraded: old.name + " (version " + from.commit + ")", old: "agent is too old for --pin"} {
-		for _, port := range []string{"2203", "2205"} {
-			n.refuses(7, want, "port", "add", port, "site:7000", "--node", listener.name, "--pin", target.name+"/green")
-		}
-		if out := n.cli("port", "ls", "-o", "name"); strings.Contains(out, "2205") {
-			n.t.Errorf("%s has added the refused port:\n%s", n.name, out)
-		}
+	for _, port := range []string{"2203", "2205"} {
+		upgraded.refuses(7, old.name+" (version "+from.commit+")", "port", "add", port, "site:7000", "--node", listener.name, "--pin", target.name+"/green")
+	}
+	if out := upgraded.cli("port", "ls", "-o", "name"); strings.Contains(out, "2205") {
+		upgraded.t.Errorf("%s has added the refused port:\n%s", upgraded.name, out)
 	}
 }
 
@@ -99,22 +106,14 @@ func visit(t *testing.T, client *testx.NetNS, names map[string]string) (stop fun
 	return stop
 }
 
-// hasReplicatedPin returns an error unless this node's replica has a pin to the named node, and has all pins that this
-// node keeps.
-func (n *node) hasReplicatedPin(target string) error {
+// hasReplicatedPins returns an error unless each port in this node's replica has a pin of the present level.
+func (n *node) hasReplicatedPins() error {
 	var saved struct{ Directory forwards.Directory }
 	if err := atomicfile.ReadJSON(filepath.Join(n.dir, "data", forwards.File), &saved); err != nil {
 		return err
 	}
-	found := false
-	for _, f := range saved.Directory.Ports {
-		if pin := saved.Directory.PinOf(f); f.Pin.Node == "" && pin.Node != "" {
-			return fmt.Errorf("only node %s knows that port %d is pinned to %s", n.name, f.Port, pin)
-		}
-		found = found || f.Pin.Node == target
-	}
-	if !found {
-		return fmt.Errorf("no port is pinned to node %s: %+v", target, saved.Directory.Ports)
+	if d := saved.Directory; len(d.Stored) == 0 || slices.ContainsFunc(d.Stored, forwards.Stored.IsLegacy) {
+		return fmt.Errorf("the replicated pins are %+v", d.Stored)
 	}
 	return nil
 }

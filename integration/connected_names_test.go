@@ -5,7 +5,6 @@ package integration
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,7 +24,7 @@ func TestConnectedNamesKeepTheirMeaning(t *testing.T) {
 		s.connect()
 		s.keepsNames()
 		s.explainsNames()
-		s.forwardsToUniqueName()
+		s.forwardsToChosenNamesake()
 		s.pointsRecordToUniqueName()
 
 		s.t.Log("without the agent")
@@ -120,19 +119,12 @@ func (s sameNamePair) explainsNames() {
 	s.home.says("/", "stellar trace "+s.home.docker("inspect", "--format", "{{.Id}}", "proxy")+" wiki", 7, "wiki on node "+s.home.name+", which is stopped")
 }
 
-// forwardsToUniqueName follows the hint of `port add` for the panel at home.
-func (s sameNamePair) forwardsToUniqueName() {
-	out := s.server.says("/", "stellar port add 8080 panel:80", 0, "the port leads only to container panel on node "+s.server.name)
-	hint := regexp.MustCompile("for panel on node " + s.home.name + ", recreate it with the label (\\S+), and type `([^`]+)`").FindStringSubmatch(out)
-	if hint == nil {
-		s.t.Fatal("the warning has no hint for the panel at home")
-	}
-	s.home.docker("rm", "--force", "panel")
-	s.serve(s.home, "panel", "apps", "--label", hint[1])
-	s.reaches(s.server, "panel-"+s.home.name, "panel@home")
-	if out := s.server.says("/", hint[2], 0); strings.Contains(out, "unrelated") {
-		s.t.Error("the unique name gets a warning too")
-	}
+// forwardsToChosenNamesake follows the hint of `port add` for the panel at home.
+func (s sameNamePair) forwardsToChosenNamesake() {
+	const add = "stellar port add 8080 panel:80"
+	pin := " --pin " + s.home.name + "/panel"
+	s.server.says("/", add, 7, "for container panel on node "+s.home.name+", use"+pin)
+	s.server.says("/", add+pin, 0)
 	s.server.eventually("the port leads home", func() error {
 		page, err := s.server.host.Output("busybox", "timeout", "5", "wget", "-qO-", "http://192.0.2.1:8080/")
 		return errors.Join(err, sameNames([]string{strings.TrimSpace(page)}, "panel@home"))

@@ -144,8 +144,9 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 	server.startResponder("local", "--network", "proxy", "--network", "aaa")
 	ports := map[string]string{"inside": "8001", "beside": "8002", "labelled": "8003", "local": "8004", "macvlan": "8005"}
 	for name, port := range ports {
-		server.forward(port, name+":7000")
-		server.forward(port+"/udp", name+":7000")
+		masquerade := fmt.Sprint("--masquerade=", name == "macvlan")
+		server.forward(port, name+":7000", masquerade)
+		server.forward(port+"/udp", name+":7000", masquerade)
 	}
 	gateway := home.docker("inspect", "-f", "{{.NetworkSettings.Networks.proxy.Gateway}}", "inside")
 	for name, port := range ports {

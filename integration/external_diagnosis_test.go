@@ -104,7 +104,7 @@ func (h *sameRangeHomes) portReports(want fault, port, fix string) {
 }
 
 func (h *sameRangeHomes) breakDevice(device *testx.NetNS) {
-	h.server.awaitOutput("takes every visitor for a neighbour", "port", "add", "5001", "b-50", "-o", "json")
+	h.server.awaitOutput(`"hidesClients": true`, "port", "add", "5001", "b-50", "--masquerade", "-o", "json")
 	unlisted := fault{cause.PortUnlisted, "port 5001/tcp is not among its ports (5000)"}
 	fix := h.server.tracesTo(unlisted, "proxy", "b-50:5001")
 	h.portReports(unlisted, "5001", fix)
@@ -127,7 +127,7 @@ func (h *sameRangeHomes) breakDevice(device *testx.NetNS) {
 
 func (h *sameRangeHomes) breakProgram() {
 	h.first.followHint(h.server.tracesTo(fault{cause.OtherLAN, "192.168.1.12 is an address of node b"}, "proxy", "192.168.1.12:8123"))
-	h.server.awaitOutput("takes every visitor for a neighbour", "port", "add", "8123", "b-host", "-o", "json")
+	h.server.awaitOutput(`"hidesClients": true`, "port", "add", "8123", "b-host", "--masquerade", "-o", "json")
 	h.allReport(fault{cause.PortClosed, "no program of node b listens on port 8123/tcp"}, "b-host", "8123")
 	stop := h.first.background(h.first.host, probe, "serve", "127.0.0.1:8123")
 	h.allReport(fault{cause.PortClosed, "listens only on 127.0.0.1:8123"}, "b-host", "8123")
@@ -148,7 +148,7 @@ func (h *sameRangeHomes) breakProgram() {
 	shell.sh(hintedCommands(udp.Mend)["b"])
 	h.server.awaitFindings("")
 	h.server.tracesToTarget("proxy", "b-host")
-	h.server.forward("5683/udp", "b-host")
+	h.server.forward("5683/udp", "b-host", "--masquerade")
 	client := h.server.internet.newVisitor(77)
 	client.address = lease
 	client.gets("udp", "192.0.2.1:5683", "host 5683")

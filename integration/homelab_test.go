@@ -46,7 +46,7 @@ func (h *fullHomelab) step(name string, do func()) {
 func (h *fullHomelab) updateContainers() {
 	const recreate = "compose up -d --force-recreate"
 	before := h.containerIDs()
-	h.server.types("stellar port add 80 traefik --yes --pin " + h.home.name) // Port 443 keeps the listener's own pin.
+	h.server.types("stellar port add 80 traefik --yes --pin " + h.home.name) // Port 443 keeps its first pin.
 	h.updatePublicTraefik()
 	for _, project := range []string{"notes", "photos", "mail", "torrent"} {
 		h.home.types("cd ~/" + project + " && docker " + recreate)

@@ -242,6 +242,7 @@ func TestForwardedPortOpensNothingElse(t *testing.T) {
 	client.getsNothing("tcp", "192.0.2.1:8004")
 	visitor{t, rack.router, "192.168.1.1"}.gets("tcp", "192.168.1.11:8004", "far 7000")
 	refusesPorts(server, home)
+	hidesNoVisitor(server, home, client)
 
 	far, near := home.await("far", "attached").Address, peer.await("near", "attached").Address
 	homeTransit, peerTransit := transitOf(far), transitOf(near)
@@ -280,6 +281,35 @@ func TestForwardedPortOpensNothingElse(t *testing.T) {
 	client.gets("tcp", "192.0.2.1:8003", "far 7000")
 	if !strings.Contains(saved, "forwarded ports") {
 		t.Error("the rules that were loaded again lack the table")
+	}
+}
+
+// hidesNoVisitor forwards ports to a program of a host, and to a container whose VPN connects after `port add`. Both would
+// see a private address, so their public ports open only with --masquerade.
+func hidesNoVisitor(server, home *machine, client visitor) {
+	home.background(home.host, probe, "respond", "program", "7100")
+	masqueraded := client
+	masqueraded.address = home.addExternal("program", "host", "7100")
+	server.forward("private:8010", "program:7100")
+	server.refuses(7, "add --masquerade", "port", "add", "8011", "program:7100", "--yes")
+	server.forward("8011", "program:7100", "--masquerade")
+	masqueraded.gets("tcp", "192.0.2.1:8011", "program 7100")
+
+	home.respond("tunnelled")
+	server.forward("8012/udp", "tunnelled:7000")
+	client.gets("udp", "192.0.2.1:8012", "tunnelled 7000")
+	const connectVPN = "ip link add vpn type veth peer name far; ip link set far up; ip link set vpn up; " +
+		"ip address add 10.8.0.2/24 dev vpn; ip route add 0.0.0.0/1 dev vpn; ip route add 128.0.0.0/1 dev vpn"
+	home.host.Run(home.t, "nsenter", "-n", "-t", fmt.Sprint(home.pidOf("tunnelled")), "sh", "-ec", connectVPN)
+	server.awaitPort(server.name+" 8012/udp", home.name, cause.PortMasquerade)
+	client.getsNothing("udp", "192.0.2.1:8012")
+	server.refuses(7, "add --masquerade", "port", "add", "8013/udp", "tunnelled:7000", "--yes")
+	fix := home.awaitFinding(cause.PortMasquerade, "container tunnelled").Mend
+	server.forward(strings.Fields(strings.Split(fix, "`")[1])[3:]...)
+	server.eventually("the masqueraded port answers", func() error { _, err := client.ask("udp", "192.0.2.1:8012"); return err })
+	server.wantListed(`"hidesClients": true`, "port", "ls", "-o", "json")
+	for _, port := range []string{"8010", "8011", "8012/udp"} {
+		server.cli("port", "rm", port)
 	}
 }
 

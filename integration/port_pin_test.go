@@ -3,15 +3,12 @@
 package integration
 
 import (
-	"fmt"
-	"path/filepath"
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
 
-	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -61,8 +58,9 @@ func TestPortIsMovedOnlyByPin(t *testing.T) {
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
 	lab := pinLab{server, home, in.newVisitor(77)}
-	lab.formerTargetReturns()
-	lab.projectsOverlapUnseen()
+	lab.namesakeWaitsForPin()
+	lab.targetIsReplacedUnseen()
+	lab.restoresExactly()
 	lab.replaceHome(spare)
 
 	if err := server.stopAgent(syscall.SIGTERM); err != nil {
@@ -75,73 +73,97 @@ func TestPortIsMovedOnlyByPin(t *testing.T) {
 	spare.wantListed("service site of project blue on node "+spare.name, "port", "ls")
 }
 
-func (l pinLab) formerTargetReturns() {
+// namesakeWaitsForPin stops a port's target, and types both fixes of the finding.
+func (l pinLab) namesakeWaitsForPin() {
 	server, home := l.server, l.home
 	blue := home.startService("blue", "site")
 	server.forward("2201", "site:7000", "--allow-from", l.client.address)
-	home.removeService(blue)
-	server.awaitPort(server.name+" 2201/tcp", "", cause.PortForward)
-	home.findsExactly("", cause.PortForward+" "+server.name+":2201/tcp")
 	green := home.startService("green", "site")
-	l.client.gets("tcp", "192.0.2.1:2201", green+" 7000")
-
-	blue = home.startService("blue", "site")
-	returned := cause.PortPin + " " + server.name + ":2201/tcp"
-	server.findsExactly("--all-nodes", returned)
-	fix := home.findsExactly("", returned).Items[0].Mend
-	l.client.gets("tcp", "192.0.2.1:2201", green+" 7000")
-	if status, _ := server.run("status"); !strings.Contains(status, "its former target") { // A warning is an exit code.
-		server.t.Errorf("status does not warn:\n%s", status)
-	}
+	home.replicated(green)
+	l.client.gets("tcp", "192.0.2.1:2201", blue+" 7000")
+	server.refuses(7, "--pin "+home.name+"/blue", "port", "add", "2209", "site:7000")
 	server.refuses(7, "--pin "+home.name+"/blue", "port", "add", "2201", "site:7000", "--pin", home.name)
 	server.refuses(4, "--pin "+home.name+"/blue", "port", "add", "2201", "site:7000", "--pin", server.name)
 	server.refuses(4, "no node", "port", "add", "2201", "site:7000", "--pin", "shed")
 	server.refuses(2, "--pin is empty", "port", "add", "2201", "site:7000", "--pin", "")
 
-	for _, choice := range []struct{ project, id string }{{"green", green}, {"blue", blue}} {
-		server.typePin(fix, home.name+"/"+choice.project)
-		l.client.gets("tcp", "192.0.2.1:2201", choice.id+" 7000")
-		server.findsExactly("--all-nodes")
-	}
+	home.typeCtr("ctr task kill -s KILL " + blue)
+	closed := cause.PortForward + " " + server.name + ":2201/tcp"
+	server.findsExactly("", closed)
+	fix := home.findsExactly("", closed).Items[0].Mend
+	l.client.getsNothing("tcp", "192.0.2.1:2201")
+	_, start, _ := strings.Cut(fix, "to start the target, type on node "+home.name+": `")
+	home.typeCtr(strings.TrimSuffix(start, "`"))
+	l.client.gets("tcp", "192.0.2.1:2201", blue+" 7000")
+
+	server.typePin(fix, home.name+"/green")
+	l.client.gets("tcp", "192.0.2.1:2201", green+" 7000")
 	server.wantListed(l.client.address, "port", "ls")
+	home.removeService(green)
+	server.forward("2201", "site:7000", "--pin", home.name+"/blue")
 }
 
-// projectsOverlapUnseen lets the machine at home pin a port while the listener's agent, which is also the leader, is stopped.
-func (l pinLab) projectsOverlapUnseen() {
+// typeCtr runs commands of ctr, which may be joined by &&, on the machine's containerd.
+func (m *machine) typeCtr(line string) {
+	m.t.Helper()
+	for command := range strings.SplitSeq(line, " && ") {
+		args, isCtr := strings.CutPrefix(command, "ctr ")
+		if !isCtr {
+			m.t.Fatalf("%q is no command of ctr", command)
+		}
+		if out, err := m.containerd.Ctr(strings.Fields(strings.Replace(args, " -d ", " -d --null-io ", 1))...); err != nil {
+			m.t.Fatalf("%s: %v\n%s", command, err, out)
+		}
+	}
+}
+
+// targetIsReplacedUnseen replaces a port's target by a namesake while the listener's agent, which is also the leader, is
+// stopped. The listener's kernel still sends the visitors to the machine at home.
+func (l pinLab) targetIsReplacedUnseen() {
 	server, home := l.server, l.home
 	blue := home.startService("blue", "files")
 	server.forward("2202", "files:7000")
 	if err := server.stopAgent(syscall.SIGTERM); err != nil {
 		server.t.Fatal(err)
 	}
-	green := home.startService("green", "files")
-	home.eventually("the machine at home pins the port", func() error {
-		var saved struct{ Directory forwards.Directory }
-		err := atomicfile.ReadJSON(filepath.Join(home.dir, "data", forwards.File), &saved)
-		if d := saved.Directory; err == nil && d.PinOf(d.Ports[1]).Project != "blue" {
-			err = fmt.Errorf("the histories are %+v", d.Histories)
+	home.removeService(blue)
+	home.startService("green", "files")
+	home.eventually("the machine at home has applied the change", func() error {
+		out, err := home.run("endpoint", "ls")
+		if err == nil && !strings.Contains(out, "green-files") {
+			err = errors.New(out)
 		}
 		return err
 	})
-	home.removeService(blue)
+	l.client.getsNothing("tcp", "192.0.2.1:2202")
 	server.returns()
-	server.wantListed("the port is pinned to service files of project blue", "port", "ls")
-	server.eventually("the pins are replicated", func() error { return server.hasReplicatedPin(home.name) })
-	server.typePin(server.cli("port", "ls", "-o", "wide"), home.name)
-	l.client.gets("tcp", "192.0.2.1:2202", green+" 7000")
+	server.wantListed("running under that name: service files of project green", "port", "ls")
+	l.client.getsNothing("tcp", "192.0.2.1:2202")
 }
 
-// replaceHome replaces the machine at home by one with another name.
+// restoresExactly moves a port after a snapshot. Only an exact restore undoes the move.
+func (l pinLab) restoresExactly() {
+	server, home := l.server, l.home
+	snapshot := server.t.TempDir() + "/snapshot"
+	server.cli("raft", "snapshot", "save", snapshot)
+	server.typePin(server.cli("port", "ls", "-o", "wide"), home.name+"/green")
+	server.cli("raft", "snapshot", "restore", snapshot, "--yes")
+	server.awaitPort(server.name+" 2202/tcp", home.name, "")
+	server.cli("raft", "snapshot", "restore", snapshot, "--exact", "--yes")
+	server.awaitPort(server.name+" 2202/tcp", "", cause.PortForward)
+	l.client.getsNothing("tcp", "192.0.2.1:2202")
+	server.eventually("the reclaim ends", func() error { _, err := server.run("cluster", "end-reclaim", "--yes"); return err })
+}
+
+// replaceHome replaces the machine at home by one with another name, which inherits the port.
 func (l pinLab) replaceHome(spare *machine) {
 	server, home := l.server, l.home
-	server.refuses(2, "port 2201/tcp of node "+server.name+", which stays pinned to service site", "node", "rm", home.name, "--force")
+	server.refuses(2, "port 2201/tcp of node "+server.name+", service site of project blue", "node", "rm", home.name, "--force")
 	home.powerOff()
 	spare.startAgent()
 	token := writeConfig(server.t, server.token("--replace", home.name))
-	joined := spare.cli("cluster", "join", "192.0.2.1", "--token-file", token, "--replace", home.name, "-o", "json")
+	spare.cli("cluster", "join", "192.0.2.1", "--token-file", token, "--replace", home.name)
 	spare.awaitReady()
 	blue := spare.startService("blue", "site")
-	server.wantListed("that node is no longer a member", "port", "ls")
-	server.typePin(joined, spare.name)
 	l.client.gets("tcp", "192.0.2.1:2201", blue+" 7000")
 }

@@ -108,7 +108,7 @@ func (b publicBed) startHomeTraefik() {
 func (b publicBed) awaitTraefikBehind(port, target string) {
 	b.t.Helper()
 	b.server.eventually("the preview of the port names Traefik", func() error {
-		r := b.server.output(b.server.command("/", binary, "port", "add", port, target, "--dry-run"))
+		r := b.server.output(b.server.command("/", binary, "port", "add", port, target, "--masquerade", "--dry-run"))
 		if r.code != 0 || !strings.Contains(r.String(), "Traefik in") {
 			return fmt.Errorf("got %v", r)
 		}
@@ -148,11 +148,11 @@ func (b publicBed) followsExternalServices() {
 	b.home.cli("service", "add", "hostproxy", "host", "--network", "proxy", "--port", "8123", "--yes")
 	b.home.cli("service", "add", "disk", "192.168.1.50", "--network", "proxy", "--port", "5001", "--yes")
 	b.awaitTraefikBehind("8123", "hostproxy")
-	b.server.awaitOutput("5001", "port", "add", "5001", "disk", "--dry-run")
-	b.server.says("/", "stellar port add 8123 hostproxy", 0, "Traefik in hostproxy on b", "printer.example.com")
-	b.server.says("/", "stellar port add 5002 disk", 0, "opens disk:5002 (the LAN device 192.168.1.50)")
+	b.server.awaitOutput("5001", "port", "add", "5001", "disk", "--masquerade", "--dry-run")
+	b.server.says("/", "stellar port add 8123 hostproxy --masquerade", 0, "Traefik in hostproxy on b", "printer.example.com")
+	b.server.says("/", "stellar port add 5002 disk --masquerade", 0, "opens disk:5002 (the LAN device 192.168.1.50)")
 	b.serves("http://printer.example.com:8123/", "printer")
-	b.home.says("/", "stellar port ls --public", 0, "192.168.1.50", "disk does not list the port", "printer.example.com")
+	b.home.says("/", "stellar port ls --public", 0, "192.168.1.50", "HIDES-VISITORS", "disk does not list the port", "printer.example.com")
 	b.server.cli("port", "rm", "8123")
 	b.server.cli("port", "rm", "5002")
 	b.home.docker("rm", "-f", "hosted")

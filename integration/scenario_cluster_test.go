@@ -197,7 +197,7 @@ func (c *scenarioCluster) form() {
 		c.changeForward(first, w)
 	}
 	if w.Namesake() >= 0 {
-		c.startNamesake(first)
+		c.startContainer(w.Namesake())
 	}
 	if w.Exit.Set {
 		c.changeExit(first, w)
@@ -257,6 +257,9 @@ func (c *scenarioCluster) changeForward(server *scenarioNode, w *scenario.World)
 		return
 	}
 	args := []string{port, w.ForwardedName(), "--network", w.Networks[f.Network].Name, node}
+	if w.IsExternal(f.Container) {
+		args = append(args, "--masquerade")
+	}
 	if f.Clients != scenario.NoList || c.world.Forward.Clients != scenario.NoList {
 		list := map[scenario.AllowList]string{scenario.NoList: "any", scenario.OnlyStranger: routerAddress}[f.Clients]
 		args = append(args, "--allow-from", cmp.Or(list, string(f.Clients)))

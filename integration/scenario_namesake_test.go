@@ -10,14 +10,6 @@ import (
 	"stellar.io/stellar/internal/testx/scenario"
 )
 
-// startNamesake adds the namesake of the forwarded port's target, and waits until the replicated state has the pin, so
-// that a backup has it too.
-func (c *scenarioCluster) startNamesake(server *scenarioNode) {
-	w := c.world
-	c.startContainer(w.Namesake())
-	server.eventually("the port is pinned", func() error { return server.hasReplicatedPin(w.Nodes[w.Containers[w.Forward.Container].Node].Name) })
-}
-
 // namesakeInvariants returns the probes which show that the stranger never reaches the namesake through the forwarded
 // port, not even while the port's target is gone.
 func (o *observation) namesakeInvariants() (out []expectation) {

@@ -110,7 +110,7 @@ func acceptStrayAfterLoss(cloud, home *splitMachine, dockerAtHome bool) {
 	home.gets("shop-app-1", map[string]string{"db": "real", "database": "real"})
 	cloud.compose("stop", "db")
 	cloud.eventually("the forwarded port has no target", func() error {
-		if out := cloud.cli("port", "ls"); !strings.Contains(out, "no running container is called database") {
+		if out := cloud.cli("port", "ls"); !strings.Contains(out, "the port is closed") {
 			return errors.New(out)
 		}
 		return nil

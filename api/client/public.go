@@ -29,13 +29,3 @@ func (c *Client) PreviewPortForward(ctx context.Context, f api.PortForward) (api
 	}
 	return wire.ToPublicView(m.GetView()), c.fail(ctx, err)
 }
-
-// GainedPorts returns the forwarded ports that will newly lead to containers which this node is about to get. If the
-// agent is too old for that, the error's code is api.CodeConflict.
-func (c *Client) GainedPorts(ctx context.Context, planned []api.PlannedContainer) ([]api.PortForward, error) {
-	m, err := c.ports.Gained(ctx, &stellarv1.PortsGainedRequest{Containers: wire.Each(planned, wire.FromPlannedContainer)})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return nil, tooOld("predicting the targets of forwarded ports")
-	}
-	return wire.Each(m.GetPorts(), wire.ToPortForward), c.fail(ctx, err)
-}

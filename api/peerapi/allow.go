@@ -119,7 +119,6 @@ var rules = []Rule{
 	members(v1.PortsListProcedure),
 	members(v1.PortsPublicProcedure),
 	servers(v1.PortsPreviewProcedure), // shows the host names of a proxy that is not public
-	nobody(v1.PortsGainedProcedure),
 	servers(v1.PortsAddProcedure),
 	servers(v1.PortsRemoveProcedure),
 

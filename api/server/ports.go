@@ -45,7 +45,7 @@ func (h portsHandler) Add(ctx context.Context, m *stellarv1.PortsAddRequest) (*s
 	}
 	if !m.GetDryRun() {
 		h.audit(ctx, "port forwarded on request", "node", f.Node, "port", f.Listen(), "network", f.Network, "target", f.Destination(),
-			"allowFrom", cmp.Or(f.AllowFrom, ipam.AllowAny), "pinnedTo", f.PinnedTo)
+			"allowFrom", cmp.Or(f.AllowFrom, ipam.AllowAny), "pinnedTo", f.PinnedTo, "masquerade", f.Masquerade)
 	}
 	return &stellarv1.PortsAddResponse{Port: wire.FromPortForward(f)}, nil
 }

@@ -103,11 +103,11 @@ func (d departure) lostPorts(in inventory) (lines []string) {
 	return lines
 }
 
-// lostTargets describes the ports of other nodes that are pinned to the node. Their pins stay, so that no namesake gets them.
+// lostTargets describes the ports of other nodes that are pinned to the node. A labelled service keeps its ports.
 func (d departure) lostTargets(in inventory) (lines []string) {
 	for _, f := range in.ports {
-		if f.Pin.Node == d.node.Name && f.Node != d.node.Name {
-			lines = append(lines, fmt.Sprintf("the target of port %s of node %s, which stays pinned to %s; to give the port another target, type on a server: `%s`",
+		if f.Pin.Node == d.node.Name && f.Node != d.node.Name && !f.Pin.ByLabel {
+			lines = append(lines, fmt.Sprintf("the target of port %s of node %s, %s, so that the port closes; to give the port another target, type on a server: `%s`",
 				f.Listen(), f.Node, f.Pin, portadmin.PinCommand(f, "NODE")))
 		}
 	}

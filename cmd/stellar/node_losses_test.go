@@ -59,7 +59,7 @@ func TestLossesNamePinnedPorts(t *testing.T) {
 		return api.PortForward{Node: node, Network: "proxy", Target: "web", PublishedPort: listen, Pin: ipam.PortTarget{Node: pinnedTo, Name: "web"}}
 	}
 	got := departure{node: api.Node{Name: "old"}}.losses(inventory{ports: []api.PortForward{port("server", "old"), port("spare", "attic")}})
-	want := []string{"the target of port 80/tcp of node server, which stays pinned to container web on node old; " +
+	want := []string{"the target of port 80/tcp of node server, container web on node old, so that the port closes; " +
 		"to give the port another target, type on a server: `stellar port add 80/tcp web:80 --network proxy --node server --pin NODE`"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

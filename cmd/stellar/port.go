@@ -24,12 +24,13 @@ func (a *app) portAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add PORT TARGET", Short: "Forward a port of this node to a container on any node", Args: cobra.ExactArgs(2),
 		Long: "PORT is [ADDRESS:|private:]PORT[-PORT][/udp], as for published ports. TARGET is NAME[:PORT[-PORT]]:\n" +
-			"a container or a service, and by default the same port. The port follows the name from\n" +
-			"container to container, and the program sees its clients' addresses. Once an unrelated\n" +
-			"container has the name too, the port is pinned to its present target, and only --pin moves it.\n\n" +
-			"--pin takes the node on which the target runs. If that node has several targets of the name, it\n" +
-			"takes NODE/PROJECT, or NODE/NAME for a container or an external service. It can also move a\n" +
-			"port to another network, and keeps the port's allow-list.\n\n" +
+			"a container or a service, and by default the same port. The program sees its clients' addresses.\n\n" +
+			"The port is pinned to the target that has the name now. Only that target and its replicas ever\n" +
+			"get the port, and it is closed while none of them runs.\n\n" +
+			"--pin chooses among several targets of the name, or moves the port to another target, also in\n" +
+			"another network. It takes the target's node. If that node has several targets of the name, it\n" +
+			"takes NODE/PROJECT, or NODE/NAME for a container or an external service. If nothing of that name\n" +
+			"runs yet, NODE/PROJECT means that project's service, and NODE means a container.\n\n" +
 			"It serves IPv4 clients only. Like a published port it is open in spite of ufw, but a\n" +
 			"provider's firewall must let it through.\n\n" +
 			"It first says what becomes public. If TARGET is a proxy that routes by labels, it lists the\n" +
@@ -38,22 +39,29 @@ func (a *app) portAddCommand() *cobra.Command {
 			"command to replace the list, which cuts the connections of removed clients. Without the flag\n" +
 			"the list stays, and --allow-from any removes it.\n\n" +
 			"A program of a host, a container in host mode and a LAN device need a name first: see\n" +
-			"`stellar service add`. They do not see their clients' addresses.",
+			"`stellar service add`. Like a container behind a VPN or on macvlan, they see a private address\n" +
+			"in place of each client's, which many programs trust. A port to such a target needs --masquerade,\n" +
+			"unless it is at private: or 127.0.0.1. --yes does not imply the flag.",
 		Example: "  stellar port add 2222 git:22 --network code-default\n" +
 			"  stellar port add 27015-27020/udp game\n" +
 			"  stellar port add 2222 git:22 --allow-from 203.0.113.7,198.51.100.0/24\n" +
 			"  stellar port add 443 traefik --pin home\n" +
+			"  stellar port add 5001 nas --masquerade\n" +
 			"  stellar port add 127.0.0.1:5432 db",
 	}
 	cmd.Flags().StringVar(&spec.Network, "network", "", "network of TARGET (default: the only one that has the name)")
 	cmd.Flags().StringVar(&spec.Node, "node", "", "node that listens (default: this one)")
-	cmd.Flags().StringVar(&spec.Pin, "pin", "", "pin the port to the running target on NODE, NODE/PROJECT or NODE/NAME")
+	cmd.Flags().StringVar(&spec.Pin, "pin", "", "pin the port to the target at NODE, NODE/PROJECT or NODE/NAME")
+	masquerade := cmd.Flags().Bool("masquerade", false, "open the port even if the target sees a private address in place of each client's")
 	addAllowFromFlag(cmd, &spec.AllowFrom, "clients outside the cluster that may connect: none, private, any or PREFIX,...; replaces the current list")
 	cmd.Flags().BoolVar(&spec.DryRun, "dry-run", false, "only check the port, and say what it would make public")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		spec.Port, spec.Target, spec.Pin = args[0], args[1], strings.TrimSpace(spec.Pin)
 		if cmd.Flags().Changed("pin") && spec.Pin == "" {
 			return api.Errorf(api.CodeInvalid, "--pin is empty").WithHint("name the node on which the target runs; `stellar node ls` lists the nodes")
+		}
+		if cmd.Flags().Changed("masquerade") {
+			spec.Masquerade = masquerade
 		}
 		if err := a.announcePort(ctx, cl, spec, stderr); err != nil {
 			return err
@@ -70,8 +78,17 @@ func (a *app) portAddCommand() *cobra.Command {
 			{"Node", f.Node}, {"Port", f.Listen() + " (" + portLimits(f) + ")"}, {"Target", f.Destination()}, {"Network", f.Network}, {"Target node", f.TargetNode},
 		}
 		fields = withField(fields, "Pinned to", f.PinnedTo)
+		fields = withField(fields, "Masquerade", yesOrEmpty(f.Masquerade))
 		return printObject(a, stdout, "PortForward", f, f.Listen(), withField(fields, "Allow from", string(cmp.Or(f.AllowFrom, spec.AllowFrom))))
 	})
+}
+
+// yesOrEmpty is the cell of an optional column, which is shown only if it has a value.
+func yesOrEmpty(set bool) string {
+	if set {
+		return "yes"
+	}
+	return ""
 }
 
 // portLimits describes what restricts a forwarded port, besides its allow-list. It never says that anyone reaches the
@@ -99,6 +116,7 @@ var portList = listing[api.PortForward]{
 		{head: "NETWORK", cell: func(f api.PortForward) string { return f.Network }},
 		{head: "TARGET-NODE", cell: func(f api.PortForward) string { return f.TargetNode }},
 		{head: "PINNED-TO", optional: true, cell: func(f api.PortForward) string { return f.PinnedTo }},
+		{head: "MASQUERADE", optional: true, cell: func(f api.PortForward) string { return yesOrEmpty(f.Masquerade) }},
 		{head: "ALLOW-FROM", optional: true, cell: func(f api.PortForward) string { return string(f.AllowFrom) }},
 		{head: "CONTAINER", wide: true, cell: func(f api.PortForward) string { return subjectCell(f.Container) }},
 		{head: "ADDRESS", wide: true, cell: func(f api.PortForward) string { return addrCell(f.Address) }},
@@ -111,9 +129,9 @@ var portList = listing[api.PortForward]{
 func (a *app) portLsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: aliases("ls"), Short: "List the forwarded ports of all nodes", Args: cobra.NoArgs,
-		Long: "STATUS says why a port does not answer, and -o wide adds the fix. If a host's firewall closes a\n" +
-			"port, the command prints the rule that opens it. TCP ports are probed, in a way that their\n" +
-			"programs do not see. `stellar ps` lists the ports that containers publish.\n\n" +
+		Long: "STATUS says why a port does not answer, and -o wide adds the fix. For a closed port, the command\n" +
+			"prints how to open it. TCP ports are probed, in a way that their programs do not see.\n" +
+			"`stellar ps` lists the ports that containers publish.\n\n" +
 			"--public answers what the internet can reach: the forwarded and published ports of the nodes\n" +
 			"with a public address, including Docker's, and the host names of the proxies behind them. It\n" +
 			"sends no probes. If a node does not answer, it says that the list is incomplete.",
@@ -136,8 +154,8 @@ func (a *app) portLsCommand() *cobra.Command {
 			if f.Problem != nil && (f.Problem.Code == cause.PortDropped || f.Problem.Code == cause.HostFilter) {
 				problems = append(problems, api.CheckFinding{Message: "a firewall closes port " + f.Listen() + " of node " + f.Node, Mend: f.Problem.Mend, Caveat: f.Problem.Caveat})
 			}
-			if f.Warning != nil {
-				problems = append(problems, api.CheckFinding{Message: "port " + f.Listen() + " of node " + f.Node + ": " + f.Warning.Message, Mend: f.Warning.Mend})
+			if f.Problem != nil && (f.Problem.Code == cause.PortForward || f.Problem.Code == cause.PortMasquerade) {
+				problems = append(problems, api.CheckFinding{Message: "port " + f.Listen() + " of node " + f.Node + ": " + f.Problem.Message, Mend: f.Problem.Mend})
 			}
 		}
 		a.printProblems(stderr, problems)

@@ -50,7 +50,7 @@ func isForwarded(ctx context.Context, cl *client.Client, planned api.PortForward
 	return err == nil && slices.ContainsFunc(existing, func(f api.PortForward) bool {
 		samePort := f.Node == planned.Node && f.Listen() == planned.Listen()
 		sameTarget := f.Network == planned.Network && f.Destination() == planned.Destination() && f.Pin == planned.Pin
-		return samePort && sameTarget && f.AllowFrom == planned.AllowFrom
+		return samePort && sameTarget && f.AllowFrom == planned.AllowFrom && f.Masquerade == planned.Masquerade
 	})
 }
 
@@ -67,6 +67,9 @@ func printPortNotice(w io.Writer, p api.PublicPort) {
 		target += " (the LAN device " + p.External + ")"
 	}
 	fmt.Fprintln(w, printable(fmt.Sprintf("Port %s of %s opens %s to %s.", p.Listen(), p.Node, target, clients)))
+	if p.HidesClients {
+		fmt.Fprintln(w, printable(p.Target+" sees a private address in place of each visitor's."))
+	}
 	switch {
 	case p.Proxy != nil:
 		fmt.Fprintln(w, printable(proxyText(p)+" serves these host names there, whether or not they have a public DNS record:"))

@@ -28,6 +28,7 @@ var publicPortList = listing[api.PublicPort]{
 		{head: "TARGET-NODE", cell: func(p api.PublicPort) string { return p.TargetNode }},
 		{head: "NETWORK", wide: true, cell: func(p api.PublicPort) string { return p.Network }},
 		{head: "EXTERNAL", optional: true, cell: func(p api.PublicPort) string { return p.External }},
+		{head: "HIDES-VISITORS", optional: true, cell: func(p api.PublicPort) string { return yesOrEmpty(p.HidesClients) }},
 		{head: "INACTIVE", optional: true, cell: func(p api.PublicPort) string { return p.Inactive }},
 	},
 }

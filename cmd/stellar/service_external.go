@@ -11,7 +11,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/engine"
 )
 
 const externalKind = "ExternalService"
@@ -51,7 +50,6 @@ func (a *app) serviceAddCommand() *cobra.Command {
 		if plan.Replaced == nil || externalSettings(*plan.Replaced) != externalSettings(plan.ExternalService) {
 			actions = append(actions, printable(additionQuestion(plan)))
 		}
-		actions = append(actions, engine.GainedPorts(plan.ForwardedPorts).Announce(env)...)
 		if err := env.ConfirmAll(actions); err != nil {
 			return err
 		}

@@ -84,7 +84,6 @@ type backends struct {
 var (
 	_ server.Backend          = (*Node)(nil)
 	_ server.Ports            = (*Node)(nil)
-	_ server.GainedPorts      = (*Node)(nil)
 	_ server.PublicPorts      = (*Node)(nil)
 	_ server.PortChecker      = (*Node)(nil)
 	_ server.Services         = (*Node)(nil)
@@ -115,7 +114,7 @@ func (n *Node) newBackends() backends {
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, ready),
 		endpointBackend: endpointBackend,
 		eventBackend:    &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
-		portBackend:     &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Firewall: readFirewall},
+		portBackend:     &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Firewall: readFirewall, StartCommand: n.startCommand},
 		publicBackend:   &publicports.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Docker: dockerstate.NewAPI(n.opts.Config.Docker.Address), Served: n.catalog.Served},
 		externalBackend: &externaladmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},
@@ -227,7 +226,6 @@ func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, err
 		if p := n.current(); p != nil { // a join that is repeated has no answer of a server
 			out.Network, out.Subnet, out.Follows = p.Network.Prefix, p.Subnet.Prefix, p.Follows()
 			out.Warnings = append(out.Warnings, p.Ways.JoinWarnings()...)
-			out.Warnings = append(out.Warnings, n.ReplacementWarnings(ctx, s.Replace)...)
 		}
 		return out, err
 	}

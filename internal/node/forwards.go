@@ -16,6 +16,11 @@ import (
 // readFirewall reads the packet filters of the agent's own namespace.
 func readFirewall(ctx context.Context) (firewall.Ruleset, error) { return host.Filters(ctx, -1) }
 
+// startCommand implements portadmin.Backend.StartCommand.
+func (n *Node) startCommand(ctx context.Context, target ipam.PortTarget) string {
+	return n.inventoryBackend.StartCommand(ctx, target)
+}
+
 // runForwards maintains the forwarded ports until ctx ends.
 func (n *Node) runForwards(ctx context.Context, p *parts) error {
 	return p.Forwards.Run(ctx, forwards.Sources{

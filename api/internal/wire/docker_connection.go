@@ -44,14 +44,14 @@ func ToDockerConnectionResult(m *stellarv1.DockerConnectResponse) api.DockerConn
 func fromConnectionOutcome(o api.DockerConnectionOutcome) *stellarv1.DockerConnectionOutcome {
 	return &stellarv1.DockerConnectionOutcome{
 		Network: FromDockerNetwork(o.DockerNetwork), Changed: o.Changed, OtherNodes: Each(o.OtherNodes, text), Discovery: o.Discovery,
-		Created: o.Created, GainedPorts: Each(o.GainedPorts, FromPortForward),
+		Created: o.Created,
 	}
 }
 
 func toConnectionOutcome(m *stellarv1.DockerConnectionOutcome) api.DockerConnectionOutcome {
 	return api.DockerConnectionOutcome{
 		DockerNetwork: ToDockerNetwork(m.GetNetwork()), Changed: m.GetChanged(), OtherNodes: m.GetOtherNodes(), Discovery: m.GetDiscovery(),
-		Created: m.GetCreated(), GainedPorts: Each(m.GetGainedPorts(), ToPortForward),
+		Created: m.GetCreated(),
 	}
 }
 

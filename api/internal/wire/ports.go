@@ -11,7 +11,7 @@ func FromPortForward(f api.PortForward) *stellarv1.PortForward {
 	m := &stellarv1.PortForward{
 		Node: text(f.Node), Port: fromPort(f.PublishedPort), Network: text(f.Network), Target: text(f.Target),
 		TargetNode: text(f.TargetNode), Container: text(f.Container), Address: addrText(f.Address), Path: f.Path, AllowFrom: text(string(f.AllowFrom)),
-		PinnedTo: text(f.PinnedTo), Pin: fromPortTarget(f.Pin), FormerTarget: fromPortTarget(f.FormerTarget),
+		PinnedTo: text(f.PinnedTo), Pin: fromPortTarget(f.Pin), Masquerade: f.Masquerade, HidesClients: f.HidesClients,
 	}
 	if f.Problem != nil {
 		m.Problem = fromFinding(*f.Problem)
@@ -27,7 +27,7 @@ func ToPortForward(m *stellarv1.PortForward) api.PortForward {
 	f := api.PortForward{
 		Node: m.GetNode(), PublishedPort: toPort(m.GetPort()), Network: m.GetNetwork(), Target: m.GetTarget(),
 		TargetNode: m.GetTargetNode(), Container: m.GetContainer(), Address: addr(m.GetAddress()), Path: m.GetPath(), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
-		PinnedTo: m.GetPinnedTo(), Pin: toPortTarget(m.GetPin()), FormerTarget: toPortTarget(m.GetFormerTarget()),
+		PinnedTo: m.GetPinnedTo(), Pin: toPortTarget(m.GetPin()), Masquerade: m.GetMasquerade(), HidesClients: m.GetHidesClients(),
 	}
 	if m.GetProblem() != nil {
 		f.Problem = new(toFinding(m.GetProblem()))
@@ -44,14 +44,14 @@ func fromPortTarget(t ipam.PortTarget) *stellarv1.PortTarget {
 	}
 	return &stellarv1.PortTarget{
 		Node: text(t.Node), Project: text(t.Project), Service: text(t.Service), Name: text(t.Name),
-		External: t.External, ByLabel: t.ByLabel, Connected: t.Connected,
+		External: t.External, ByLabel: t.ByLabel, Connected: t.Connected, Namespace: text(t.Namespace),
 	}
 }
 
 func toPortTarget(m *stellarv1.PortTarget) ipam.PortTarget {
 	return ipam.PortTarget{
 		Node: m.GetNode(), Project: m.GetProject(), Service: m.GetService(), Name: m.GetName(),
-		External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(),
+		External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(), Namespace: m.GetNamespace(),
 	}
 }
 
@@ -59,7 +59,7 @@ func toPortTarget(m *stellarv1.PortTarget) ipam.PortTarget {
 func FromPortForwardSpec(s api.PortForwardSpec) *stellarv1.PortsAddRequest {
 	return &stellarv1.PortsAddRequest{
 		Node: text(s.Node), Port: text(s.Port), Target: text(s.Target), Network: text(s.Network), DryRun: s.DryRun, AllowFrom: text(string(s.AllowFrom)),
-		Pin: text(s.Pin),
+		Pin: text(s.Pin), Masquerade: s.Masquerade,
 	}
 }
 
@@ -67,7 +67,7 @@ func FromPortForwardSpec(s api.PortForwardSpec) *stellarv1.PortsAddRequest {
 func ToPortForwardSpec(m *stellarv1.PortsAddRequest) api.PortForwardSpec {
 	return api.PortForwardSpec{
 		Node: m.GetNode(), Port: m.GetPort(), Target: m.GetTarget(), Network: m.GetNetwork(), DryRun: m.GetDryRun(), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
-		Pin: m.GetPin(),
+		Pin: m.GetPin(), Masquerade: m.Masquerade,
 	}
 }
 
@@ -79,20 +79,4 @@ func FromPortForwardQuery(q api.PortForwardQuery) *stellarv1.PortsListRequest {
 // ToPortForwardQuery decodes the request of Ports.List.
 func ToPortForwardQuery(m *stellarv1.PortsListRequest) api.PortForwardQuery {
 	return api.PortForwardQuery{Probe: m.GetProbe(), Client: addr(m.GetClient()), Index: m.GetIndex()}
-}
-
-// FromPlannedContainer encodes an entry of the request of Ports.Gained.
-func FromPlannedContainer(c api.PlannedContainer) *stellarv1.PlannedContainer {
-	return &stellarv1.PlannedContainer{
-		Network: text(c.Network), Project: text(c.Project), Service: text(c.Service), ServiceLabel: text(c.ServiceLabel),
-		Names: Each(c.Names, text), Connected: c.Connected, Split: c.Split,
-	}
-}
-
-// ToPlannedContainer decodes an entry of the request of Ports.Gained.
-func ToPlannedContainer(m *stellarv1.PlannedContainer) api.PlannedContainer {
-	return api.PlannedContainer{
-		Network: m.GetNetwork(), Project: m.GetProject(), Service: m.GetService(), ServiceLabel: m.GetServiceLabel(),
-		Names: m.GetNames(), Connected: m.GetConnected(), Split: m.GetSplit(),
-	}
 }

@@ -26,6 +26,7 @@ func fromPublicPort(p api.PublicPort) *stellarv1.PublicPort {
 	m := &stellarv1.PublicPort{
 		Node: text(p.Node), Kind: string(p.Kind), Port: fromPort(p.PublishedPort), Addresses: Each(p.Addresses, addrText), AllowFrom: text(string(p.AllowFrom)),
 		Target: text(p.Target), Network: text(p.Network), TargetNode: text(p.TargetNode), External: text(p.External), Inactive: text(p.Inactive),
+		HidesClients: p.HidesClients,
 	}
 	if p.Proxy != nil {
 		m.Proxy = &stellarv1.Proxy{Program: text(p.Proxy.Program), Discovery: text(p.Proxy.Discovery), Routes: Each(p.Proxy.Routes, fromProxyRoute)}
@@ -37,7 +38,7 @@ func toPublicPort(m *stellarv1.PublicPort) api.PublicPort {
 	p := api.PublicPort{
 		Node: m.GetNode(), Kind: api.PublicKind(m.GetKind()), PublishedPort: toPort(m.GetPort()), Addresses: Each(m.GetAddresses(), addr),
 		AllowFrom: ipam.AllowFrom(m.GetAllowFrom()), Target: m.GetTarget(), Network: m.GetNetwork(), TargetNode: m.GetTargetNode(),
-		External: m.GetExternal(), Inactive: m.GetInactive(),
+		External: m.GetExternal(), Inactive: m.GetInactive(), HidesClients: m.GetHidesClients(),
 	}
 	if proxy := m.GetProxy(); proxy != nil {
 		p.Proxy = &api.Proxy{Program: proxy.GetProgram(), Discovery: proxy.GetDiscovery(), Routes: Each(proxy.GetRoutes(), toProxyRoute)}

@@ -2748,9 +2748,7 @@ type DockerConnectionOutcome struct {
 	// The Stellar network has discovery.
 	Discovery bool `protobuf:"varint,4,opt,name=discovery,proto3" json:"discovery,omitempty"`
 	// The call has created the Docker network.
-	Created bool `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
-	// The forwarded ports that newly lead to the network's containers.
-	GainedPorts   []*PortForward `protobuf:"bytes,6,rep,name=gained_ports,json=gainedPorts,proto3" json:"gained_ports,omitempty"`
+	Created       bool `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2818,13 +2816,6 @@ func (x *DockerConnectionOutcome) GetCreated() bool {
 		return x.Created
 	}
 	return false
-}
-
-func (x *DockerConnectionOutcome) GetGainedPorts() []*PortForward {
-	if x != nil {
-		return x.GainedPorts
-	}
-	return nil
 }
 
 type DockerListRequest struct {
@@ -3177,7 +3168,7 @@ var File_stellar_v1_networks_proto protoreflect.FileDescriptor
 const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"\x19stellar/v1/networks.proto\x12\n" +
-	"stellar.v1\x1a\x16stellar/v1/ports.proto\x1a\x16stellar/v1/proxy.proto\"\x8d\x02\n" +
+	"stellar.v1\x1a\x16stellar/v1/proxy.proto\"\x8d\x02\n" +
 	"\x15NetworksCreateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -3412,15 +3403,14 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"r\n" +
 	"\x15DockerConnectResponse\x12?\n" +
 	"\bnetworks\x18\x01 \x03(\v2#.stellar.v1.DockerConnectionOutcomeR\bnetworks\x12\x18\n" +
-	"\anotices\x18\x02 \x03(\tR\anotices\"\xfd\x01\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\xc7\x01\n" +
 	"\x17DockerConnectionOutcome\x123\n" +
 	"\anetwork\x18\x01 \x01(\v2\x19.stellar.v1.DockerNetworkR\anetwork\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12\x1f\n" +
 	"\vother_nodes\x18\x03 \x03(\tR\n" +
 	"otherNodes\x12\x1c\n" +
 	"\tdiscovery\x18\x04 \x01(\bR\tdiscovery\x12\x18\n" +
-	"\acreated\x18\x05 \x01(\bR\acreated\x12:\n" +
-	"\fgained_ports\x18\x06 \x03(\v2\x17.stellar.v1.PortForwardR\vgainedPorts\";\n" +
+	"\acreated\x18\x05 \x01(\bR\acreatedJ\x04\b\x06\x10\a\";\n" +
 	"\x11DockerListRequest\x12&\n" +
 	"\x0fhost_network_id\x18\x01 \x01(\tR\rhostNetworkId\"K\n" +
 	"\x12DockerListResponse\x125\n" +
@@ -3535,8 +3525,7 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	nil,                                      // 47: stellar.v1.DockerConvertRequest.DeclaredEntry
 	nil,                                      // 48: stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
 	nil,                                      // 49: stellar.v1.DockerConnectRequest.DeclaredEntry
-	(*PortForward)(nil),                      // 50: stellar.v1.PortForward
-	(*ProxyRoute)(nil),                       // 51: stellar.v1.ProxyRoute
+	(*ProxyRoute)(nil),                       // 50: stellar.v1.ProxyRoute
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
 	26, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
@@ -3566,52 +3555,51 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	29, // 24: stellar.v1.DockerDisconnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
 	38, // 25: stellar.v1.DockerConnectResponse.networks:type_name -> stellar.v1.DockerConnectionOutcome
 	41, // 26: stellar.v1.DockerConnectionOutcome.network:type_name -> stellar.v1.DockerNetwork
-	50, // 27: stellar.v1.DockerConnectionOutcome.gained_ports:type_name -> stellar.v1.PortForward
-	41, // 28: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
-	43, // 29: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
-	43, // 30: stellar.v1.DiscoverySocket.left_out:type_name -> stellar.v1.DiscoveredContainer
-	51, // 31: stellar.v1.DiscoverySocket.routes:type_name -> stellar.v1.ProxyRoute
-	0,  // 32: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 33: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 34: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 35: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 36: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 37: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 38: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 39: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 40: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 41: stellar.v1.Networks.CheckProjects:input_type -> stellar.v1.NetworksCheckProjectsRequest
-	16, // 42: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	18, // 43: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	20, // 44: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	29, // 45: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	31, // 46: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
-	35, // 47: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
-	36, // 48: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
-	39, // 49: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
-	4,  // 50: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 51: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 52: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 53: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 54: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 55: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 56: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 57: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 58: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 59: stellar.v1.Networks.CheckProjects:output_type -> stellar.v1.NetworksCheckProjectsResponse
-	17, // 60: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	19, // 61: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	21, // 62: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	30, // 63: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	32, // 64: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
-	37, // 65: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
-	37, // 66: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
-	40, // 67: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
-	50, // [50:68] is the sub-list for method output_type
-	32, // [32:50] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	41, // 27: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
+	43, // 28: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
+	43, // 29: stellar.v1.DiscoverySocket.left_out:type_name -> stellar.v1.DiscoveredContainer
+	50, // 30: stellar.v1.DiscoverySocket.routes:type_name -> stellar.v1.ProxyRoute
+	0,  // 31: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 32: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 33: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 34: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 35: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 36: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 37: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 38: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 39: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 40: stellar.v1.Networks.CheckProjects:input_type -> stellar.v1.NetworksCheckProjectsRequest
+	16, // 41: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	18, // 42: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	20, // 43: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	29, // 44: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	31, // 45: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
+	35, // 46: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
+	36, // 47: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
+	39, // 48: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
+	4,  // 49: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 50: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 51: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 52: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 53: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 54: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 55: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 56: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 57: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 58: stellar.v1.Networks.CheckProjects:output_type -> stellar.v1.NetworksCheckProjectsResponse
+	17, // 59: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	19, // 60: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	21, // 61: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	30, // 62: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	32, // 63: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
+	37, // 64: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
+	37, // 65: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
+	40, // 66: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
+	49, // [49:67] is the sub-list for method output_type
+	31, // [31:49] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -3619,7 +3607,6 @@ func file_stellar_v1_networks_proto_init() {
 	if File_stellar_v1_networks_proto != nil {
 		return
 	}
-	file_stellar_v1_ports_proto_init()
 	file_stellar_v1_proxy_proto_init()
 	file_stellar_v1_networks_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}

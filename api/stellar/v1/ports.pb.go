@@ -36,9 +36,11 @@ type PortsAddRequest struct {
 	// The clients outside the cluster that may connect; any: all; empty: the port keeps its list. An older agent
 	// ignores this field, so first check that the answer to a dry run has the list.
 	AllowFrom string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
-	// NODE, NODE/PROJECT or NODE/NAME: the running target to which the port is pinned; empty: the port keeps its pin. An
+	// NODE, NODE/PROJECT or NODE/NAME: the target to which the port is pinned; empty: the port keeps its pin. An
 	// older agent ignores this field, so first check that the answer to a dry run has a pin.
-	Pin           string `protobuf:"bytes,7,opt,name=pin,proto3" json:"pin,omitempty"`
+	Pin string `protobuf:"bytes,7,opt,name=pin,proto3" json:"pin,omitempty"`
+	// Whether the port may hide its clients' addresses; missing: as before for the same target, and otherwise no.
+	Masquerade    *bool `protobuf:"varint,8,opt,name=masquerade,proto3,oneof" json:"masquerade,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -120,6 +122,13 @@ func (x *PortsAddRequest) GetPin() string {
 		return x.Pin
 	}
 	return ""
+}
+
+func (x *PortsAddRequest) GetMasquerade() bool {
+	if x != nil && x.Masquerade != nil {
+		return *x.Masquerade
+	}
+	return false
 }
 
 type PortsAddResponse struct {
@@ -387,16 +396,18 @@ type PortForward struct {
 	Path string `protobuf:"bytes,8,opt,name=path,proto3" json:"path,omitempty"`
 	// Why the port does not answer; missing: nothing is known against it.
 	Problem *CheckFinding `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"`
-	// The port may not do what the user expects, for example because unrelated containers have the name of the target.
+	// The port may not do what the user expects, for example because it stays open for the other protocol.
 	Warning *CheckFinding `protobuf:"bytes,10,opt,name=warning,proto3" json:"warning,omitempty"`
 	// The clients outside the cluster that may connect; empty: all.
 	AllowFrom string `protobuf:"bytes,11,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
-	// The target to which the port is pinned, for people; empty: the port follows the name.
+	// The target to which the port is pinned, for people; empty: it has none, and is closed.
 	PinnedTo string `protobuf:"bytes,12,opt,name=pinned_to,json=pinnedTo,proto3" json:"pinned_to,omitempty"`
-	// The target that pinned_to describes. Older agents leave it out.
+	// The target that pinned_to describes.
 	Pin *PortTarget `protobuf:"bytes,13,opt,name=pin,proto3" json:"pin,omitempty"`
-	// The target that the port last left for a namesake, or its last target if it leads nowhere. Older agents leave it out.
-	FormerTarget  *PortTarget `protobuf:"bytes,14,opt,name=former_target,json=formerTarget,proto3" json:"former_target,omitempty"`
+	// The port may hide its clients' addresses.
+	Masquerade bool `protobuf:"varint,15,opt,name=masquerade,proto3" json:"masquerade,omitempty"`
+	// The target can only see a private address in place of each client's.
+	HidesClients  bool `protobuf:"varint,16,opt,name=hides_clients,json=hidesClients,proto3" json:"hides_clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -522,11 +533,18 @@ func (x *PortForward) GetPin() *PortTarget {
 	return nil
 }
 
-func (x *PortForward) GetFormerTarget() *PortTarget {
+func (x *PortForward) GetMasquerade() bool {
 	if x != nil {
-		return x.FormerTarget
+		return x.Masquerade
 	}
-	return nil
+	return false
+}
+
+func (x *PortForward) GetHidesClients() bool {
+	if x != nil {
+		return x.HidesClients
+	}
+	return false
 }
 
 // PortTarget is a project's service, a container or an external service on one node.
@@ -541,8 +559,10 @@ type PortTarget struct {
 	External bool   `protobuf:"varint,5,opt,name=external,proto3" json:"external,omitempty"`
 	// The service is the value of the label stellar.io/service.
 	ByLabel bool `protobuf:"varint,6,opt,name=by_label,json=byLabel,proto3" json:"by_label,omitempty"`
-	// The target is in a connected Docker network.
-	Connected     bool `protobuf:"varint,7,opt,name=connected,proto3" json:"connected,omitempty"`
+	// It is set only in pins of earlier releases, and has no effect.
+	Connected bool `protobuf:"varint,7,opt,name=connected,proto3" json:"connected,omitempty"`
+	// Of containerd; default also stands for Docker's namespace.
+	Namespace     string `protobuf:"bytes,8,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -626,190 +646,11 @@ func (x *PortTarget) GetConnected() bool {
 	return false
 }
 
-type PortsGainedRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Containers    []*PlannedContainer    `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PortsGainedRequest) Reset() {
-	*x = PortsGainedRequest{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PortsGainedRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PortsGainedRequest) ProtoMessage() {}
-
-func (x *PortsGainedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[8]
+func (x *PortTarget) GetNamespace() string {
 	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PortsGainedRequest.ProtoReflect.Descriptor instead.
-func (*PortsGainedRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *PortsGainedRequest) GetContainers() []*PlannedContainer {
-	if x != nil {
-		return x.Containers
-	}
-	return nil
-}
-
-type PortsGainedResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ports         []*PortForward         `protobuf:"bytes,1,rep,name=ports,proto3" json:"ports,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PortsGainedResponse) Reset() {
-	*x = PortsGainedResponse{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PortsGainedResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PortsGainedResponse) ProtoMessage() {}
-
-func (x *PortsGainedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PortsGainedResponse.ProtoReflect.Descriptor instead.
-func (*PortsGainedResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *PortsGainedResponse) GetPorts() []*PortForward {
-	if x != nil {
-		return x.Ports
-	}
-	return nil
-}
-
-// PlannedContainer is a container that a command is about to add to a network.
-type PlannedContainer struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Network string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
-	// Of compose; empty for other containers.
-	Project string `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
-	Service string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"`
-	// The value of the label stellar.io/service.
-	ServiceLabel string `protobuf:"bytes,4,opt,name=service_label,json=serviceLabel,proto3" json:"service_label,omitempty"`
-	// The container's name, and then its other DNS names in the network.
-	Names []string `protobuf:"bytes,5,rep,name=names,proto3" json:"names,omitempty"`
-	// The container joins the network through a connected Docker network.
-	Connected bool `protobuf:"varint,6,opt,name=connected,proto3" json:"connected,omitempty"`
-	// The project is on several machines once the command has run.
-	Split         bool `protobuf:"varint,7,opt,name=split,proto3" json:"split,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PlannedContainer) Reset() {
-	*x = PlannedContainer{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PlannedContainer) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PlannedContainer) ProtoMessage() {}
-
-func (x *PlannedContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PlannedContainer.ProtoReflect.Descriptor instead.
-func (*PlannedContainer) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *PlannedContainer) GetNetwork() string {
-	if x != nil {
-		return x.Network
+		return x.Namespace
 	}
 	return ""
-}
-
-func (x *PlannedContainer) GetProject() string {
-	if x != nil {
-		return x.Project
-	}
-	return ""
-}
-
-func (x *PlannedContainer) GetService() string {
-	if x != nil {
-		return x.Service
-	}
-	return ""
-}
-
-func (x *PlannedContainer) GetServiceLabel() string {
-	if x != nil {
-		return x.ServiceLabel
-	}
-	return ""
-}
-
-func (x *PlannedContainer) GetNames() []string {
-	if x != nil {
-		return x.Names
-	}
-	return nil
-}
-
-func (x *PlannedContainer) GetConnected() bool {
-	if x != nil {
-		return x.Connected
-	}
-	return false
-}
-
-func (x *PlannedContainer) GetSplit() bool {
-	if x != nil {
-		return x.Split
-	}
-	return false
 }
 
 type PortsPublicRequest struct {
@@ -820,7 +661,7 @@ type PortsPublicRequest struct {
 
 func (x *PortsPublicRequest) Reset() {
 	*x = PortsPublicRequest{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[11]
+	mi := &file_stellar_v1_ports_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +673,7 @@ func (x *PortsPublicRequest) String() string {
 func (*PortsPublicRequest) ProtoMessage() {}
 
 func (x *PortsPublicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[11]
+	mi := &file_stellar_v1_ports_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +686,7 @@ func (x *PortsPublicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPublicRequest.ProtoReflect.Descriptor instead.
 func (*PortsPublicRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{11}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{8}
 }
 
 type PortsPublicResponse struct {
@@ -857,7 +698,7 @@ type PortsPublicResponse struct {
 
 func (x *PortsPublicResponse) Reset() {
 	*x = PortsPublicResponse{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[12]
+	mi := &file_stellar_v1_ports_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +710,7 @@ func (x *PortsPublicResponse) String() string {
 func (*PortsPublicResponse) ProtoMessage() {}
 
 func (x *PortsPublicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[12]
+	mi := &file_stellar_v1_ports_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +723,7 @@ func (x *PortsPublicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPublicResponse.ProtoReflect.Descriptor instead.
 func (*PortsPublicResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{12}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PortsPublicResponse) GetView() *PublicView {
@@ -902,7 +743,7 @@ type PortsPreviewRequest struct {
 
 func (x *PortsPreviewRequest) Reset() {
 	*x = PortsPreviewRequest{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[13]
+	mi := &file_stellar_v1_ports_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -914,7 +755,7 @@ func (x *PortsPreviewRequest) String() string {
 func (*PortsPreviewRequest) ProtoMessage() {}
 
 func (x *PortsPreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[13]
+	mi := &file_stellar_v1_ports_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -927,7 +768,7 @@ func (x *PortsPreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPreviewRequest.ProtoReflect.Descriptor instead.
 func (*PortsPreviewRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{13}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PortsPreviewRequest) GetPort() *PortForward {
@@ -947,7 +788,7 @@ type PortsPreviewResponse struct {
 
 func (x *PortsPreviewResponse) Reset() {
 	*x = PortsPreviewResponse{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[14]
+	mi := &file_stellar_v1_ports_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +800,7 @@ func (x *PortsPreviewResponse) String() string {
 func (*PortsPreviewResponse) ProtoMessage() {}
 
 func (x *PortsPreviewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[14]
+	mi := &file_stellar_v1_ports_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +813,7 @@ func (x *PortsPreviewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsPreviewResponse.ProtoReflect.Descriptor instead.
 func (*PortsPreviewResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{14}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PortsPreviewResponse) GetView() *PublicView {
@@ -994,7 +835,7 @@ type PublicView struct {
 
 func (x *PublicView) Reset() {
 	*x = PublicView{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[15]
+	mi := &file_stellar_v1_ports_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1006,7 +847,7 @@ func (x *PublicView) String() string {
 func (*PublicView) ProtoMessage() {}
 
 func (x *PublicView) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[15]
+	mi := &file_stellar_v1_ports_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1019,7 +860,7 @@ func (x *PublicView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicView.ProtoReflect.Descriptor instead.
 func (*PublicView) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{15}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PublicView) GetPorts() []*PublicPort {
@@ -1054,7 +895,7 @@ type PublicNode struct {
 
 func (x *PublicNode) Reset() {
 	*x = PublicNode{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[16]
+	mi := &file_stellar_v1_ports_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +907,7 @@ func (x *PublicNode) String() string {
 func (*PublicNode) ProtoMessage() {}
 
 func (x *PublicNode) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[16]
+	mi := &file_stellar_v1_ports_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +920,7 @@ func (x *PublicNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicNode.ProtoReflect.Descriptor instead.
 func (*PublicNode) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{16}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PublicNode) GetName() string {
@@ -1115,14 +956,16 @@ type PublicPort struct {
 	// Why a forwarded port leads nowhere at present.
 	Inactive string `protobuf:"bytes,10,opt,name=inactive,proto3" json:"inactive,omitempty"`
 	// Missing: the target is no reverse proxy that Stellar recognizes.
-	Proxy         *Proxy `protobuf:"bytes,11,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	Proxy *Proxy `protobuf:"bytes,11,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	// The target of a masqueraded port sees a private address in place of each client's.
+	HidesClients  bool `protobuf:"varint,12,opt,name=hides_clients,json=hidesClients,proto3" json:"hides_clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PublicPort) Reset() {
 	*x = PublicPort{}
-	mi := &file_stellar_v1_ports_proto_msgTypes[17]
+	mi := &file_stellar_v1_ports_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +977,7 @@ func (x *PublicPort) String() string {
 func (*PublicPort) ProtoMessage() {}
 
 func (x *PublicPort) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_ports_proto_msgTypes[17]
+	mi := &file_stellar_v1_ports_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +990,7 @@ func (x *PublicPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicPort.ProtoReflect.Descriptor instead.
 func (*PublicPort) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{17}
+	return file_stellar_v1_ports_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PublicPort) GetNode() string {
@@ -1227,12 +1070,19 @@ func (x *PublicPort) GetProxy() *Proxy {
 	return nil
 }
 
+func (x *PublicPort) GetHidesClients() bool {
+	if x != nil {
+		return x.HidesClients
+	}
+	return false
+}
+
 var File_stellar_v1_ports_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\n" +
 	"\x16stellar/v1/ports.proto\x12\n" +
-	"stellar.v1\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\x1a\x16stellar/v1/proxy.proto\"\xb5\x01\n" +
+	"stellar.v1\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\x1a\x16stellar/v1/proxy.proto\"\xe9\x01\n" +
 	"\x0fPortsAddRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\tR\x04port\x12\x16\n" +
@@ -1241,7 +1091,11 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
 	"allow_from\x18\x06 \x01(\tR\tallowFrom\x12\x10\n" +
-	"\x03pin\x18\a \x01(\tR\x03pin\"?\n" +
+	"\x03pin\x18\a \x01(\tR\x03pin\x12#\n" +
+	"\n" +
+	"masquerade\x18\b \x01(\bH\x00R\n" +
+	"masquerade\x88\x01\x01B\r\n" +
+	"\v_masquerade\"?\n" +
 	"\x10PortsAddResponse\x12+\n" +
 	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"V\n" +
 	"\x10PortsListRequest\x12\x14\n" +
@@ -1254,7 +1108,7 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\tR\x04port\"B\n" +
 	"\x13PortsRemoveResponse\x12+\n" +
-	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\xfa\x03\n" +
+	"\x04port\x18\x01 \x01(\v2\x17.stellar.v1.PortForwardR\x04port\"\x88\x04\n" +
 	"\vPortForward\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
 	"\x04port\x18\x02 \x01(\v2\x19.stellar.v1.PublishedPortR\x04port\x12\x18\n" +
@@ -1271,8 +1125,11 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\n" +
 	"allow_from\x18\v \x01(\tR\tallowFrom\x12\x1b\n" +
 	"\tpinned_to\x18\f \x01(\tR\bpinnedTo\x12(\n" +
-	"\x03pin\x18\r \x01(\v2\x16.stellar.v1.PortTargetR\x03pin\x12;\n" +
-	"\rformer_target\x18\x0e \x01(\v2\x16.stellar.v1.PortTargetR\fformerTarget\"\xbd\x01\n" +
+	"\x03pin\x18\r \x01(\v2\x16.stellar.v1.PortTargetR\x03pin\x12\x1e\n" +
+	"\n" +
+	"masquerade\x18\x0f \x01(\bR\n" +
+	"masquerade\x12#\n" +
+	"\rhides_clients\x18\x10 \x01(\bR\fhidesClientsJ\x04\b\x0e\x10\x0f\"\xdb\x01\n" +
 	"\n" +
 	"PortTarget\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
@@ -1281,21 +1138,8 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x1a\n" +
 	"\bexternal\x18\x05 \x01(\bR\bexternal\x12\x19\n" +
 	"\bby_label\x18\x06 \x01(\bR\abyLabel\x12\x1c\n" +
-	"\tconnected\x18\a \x01(\bR\tconnected\"R\n" +
-	"\x12PortsGainedRequest\x12<\n" +
-	"\n" +
-	"containers\x18\x01 \x03(\v2\x1c.stellar.v1.PlannedContainerR\n" +
-	"containers\"D\n" +
-	"\x13PortsGainedResponse\x12-\n" +
-	"\x05ports\x18\x01 \x03(\v2\x17.stellar.v1.PortForwardR\x05ports\"\xcf\x01\n" +
-	"\x10PlannedContainer\x12\x18\n" +
-	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x18\n" +
-	"\aproject\x18\x02 \x01(\tR\aproject\x12\x18\n" +
-	"\aservice\x18\x03 \x01(\tR\aservice\x12#\n" +
-	"\rservice_label\x18\x04 \x01(\tR\fserviceLabel\x12\x14\n" +
-	"\x05names\x18\x05 \x03(\tR\x05names\x12\x1c\n" +
-	"\tconnected\x18\x06 \x01(\bR\tconnected\x12\x14\n" +
-	"\x05split\x18\a \x01(\bR\x05split\"\x14\n" +
+	"\tconnected\x18\a \x01(\bR\tconnected\x12\x1c\n" +
+	"\tnamespace\x18\b \x01(\tR\tnamespace\"\x14\n" +
 	"\x12PortsPublicRequest\"A\n" +
 	"\x13PortsPublicResponse\x12*\n" +
 	"\x04view\x18\x01 \x01(\v2\x16.stellar.v1.PublicViewR\x04view\"B\n" +
@@ -1311,7 +1155,7 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\n" +
 	"PublicNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
-	"\taddresses\x18\x02 \x03(\tR\taddresses\"\xd4\x02\n" +
+	"\taddresses\x18\x02 \x03(\tR\taddresses\"\xf9\x02\n" +
 	"\n" +
 	"PublicPort\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -1327,14 +1171,14 @@ const file_stellar_v1_ports_proto_rawDesc = "" +
 	"\bexternal\x18\t \x01(\tR\bexternal\x12\x1a\n" +
 	"\binactive\x18\n" +
 	" \x01(\tR\binactive\x12'\n" +
-	"\x05proxy\x18\v \x01(\v2\x11.stellar.v1.ProxyR\x05proxy2\xbd\x03\n" +
+	"\x05proxy\x18\v \x01(\v2\x11.stellar.v1.ProxyR\x05proxy\x12#\n" +
+	"\rhides_clients\x18\f \x01(\bR\fhidesClients2\xf2\x02\n" +
 	"\x05Ports\x12@\n" +
 	"\x03Add\x12\x1b.stellar.v1.PortsAddRequest\x1a\x1c.stellar.v1.PortsAddResponse\x12C\n" +
 	"\x04List\x12\x1c.stellar.v1.PortsListRequest\x1a\x1d.stellar.v1.PortsListResponse\x12I\n" +
 	"\x06Remove\x12\x1e.stellar.v1.PortsRemoveRequest\x1a\x1f.stellar.v1.PortsRemoveResponse\x12I\n" +
 	"\x06Public\x12\x1e.stellar.v1.PortsPublicRequest\x1a\x1f.stellar.v1.PortsPublicResponse\x12L\n" +
-	"\aPreview\x12\x1f.stellar.v1.PortsPreviewRequest\x1a .stellar.v1.PortsPreviewResponse\x12I\n" +
-	"\x06Gained\x12\x1e.stellar.v1.PortsGainedRequest\x1a\x1f.stellar.v1.PortsGainedResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\aPreview\x12\x1f.stellar.v1.PortsPreviewRequest\x1a .stellar.v1.PortsPreviewResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_ports_proto_rawDescOnce sync.Once
@@ -1348,7 +1192,7 @@ func file_stellar_v1_ports_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_ports_proto_rawDescData
 }
 
-var file_stellar_v1_ports_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_stellar_v1_ports_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_stellar_v1_ports_proto_goTypes = []any{
 	(*PortsAddRequest)(nil),      // 0: stellar.v1.PortsAddRequest
 	(*PortsAddResponse)(nil),     // 1: stellar.v1.PortsAddResponse
@@ -1358,56 +1202,48 @@ var file_stellar_v1_ports_proto_goTypes = []any{
 	(*PortsRemoveResponse)(nil),  // 5: stellar.v1.PortsRemoveResponse
 	(*PortForward)(nil),          // 6: stellar.v1.PortForward
 	(*PortTarget)(nil),           // 7: stellar.v1.PortTarget
-	(*PortsGainedRequest)(nil),   // 8: stellar.v1.PortsGainedRequest
-	(*PortsGainedResponse)(nil),  // 9: stellar.v1.PortsGainedResponse
-	(*PlannedContainer)(nil),     // 10: stellar.v1.PlannedContainer
-	(*PortsPublicRequest)(nil),   // 11: stellar.v1.PortsPublicRequest
-	(*PortsPublicResponse)(nil),  // 12: stellar.v1.PortsPublicResponse
-	(*PortsPreviewRequest)(nil),  // 13: stellar.v1.PortsPreviewRequest
-	(*PortsPreviewResponse)(nil), // 14: stellar.v1.PortsPreviewResponse
-	(*PublicView)(nil),           // 15: stellar.v1.PublicView
-	(*PublicNode)(nil),           // 16: stellar.v1.PublicNode
-	(*PublicPort)(nil),           // 17: stellar.v1.PublicPort
-	(*PublishedPort)(nil),        // 18: stellar.v1.PublishedPort
-	(*CheckFinding)(nil),         // 19: stellar.v1.CheckFinding
-	(*Proxy)(nil),                // 20: stellar.v1.Proxy
+	(*PortsPublicRequest)(nil),   // 8: stellar.v1.PortsPublicRequest
+	(*PortsPublicResponse)(nil),  // 9: stellar.v1.PortsPublicResponse
+	(*PortsPreviewRequest)(nil),  // 10: stellar.v1.PortsPreviewRequest
+	(*PortsPreviewResponse)(nil), // 11: stellar.v1.PortsPreviewResponse
+	(*PublicView)(nil),           // 12: stellar.v1.PublicView
+	(*PublicNode)(nil),           // 13: stellar.v1.PublicNode
+	(*PublicPort)(nil),           // 14: stellar.v1.PublicPort
+	(*PublishedPort)(nil),        // 15: stellar.v1.PublishedPort
+	(*CheckFinding)(nil),         // 16: stellar.v1.CheckFinding
+	(*Proxy)(nil),                // 17: stellar.v1.Proxy
 }
 var file_stellar_v1_ports_proto_depIdxs = []int32{
 	6,  // 0: stellar.v1.PortsAddResponse.port:type_name -> stellar.v1.PortForward
 	6,  // 1: stellar.v1.PortsListResponse.ports:type_name -> stellar.v1.PortForward
 	6,  // 2: stellar.v1.PortsRemoveResponse.port:type_name -> stellar.v1.PortForward
-	18, // 3: stellar.v1.PortForward.port:type_name -> stellar.v1.PublishedPort
-	19, // 4: stellar.v1.PortForward.problem:type_name -> stellar.v1.CheckFinding
-	19, // 5: stellar.v1.PortForward.warning:type_name -> stellar.v1.CheckFinding
+	15, // 3: stellar.v1.PortForward.port:type_name -> stellar.v1.PublishedPort
+	16, // 4: stellar.v1.PortForward.problem:type_name -> stellar.v1.CheckFinding
+	16, // 5: stellar.v1.PortForward.warning:type_name -> stellar.v1.CheckFinding
 	7,  // 6: stellar.v1.PortForward.pin:type_name -> stellar.v1.PortTarget
-	7,  // 7: stellar.v1.PortForward.former_target:type_name -> stellar.v1.PortTarget
-	10, // 8: stellar.v1.PortsGainedRequest.containers:type_name -> stellar.v1.PlannedContainer
-	6,  // 9: stellar.v1.PortsGainedResponse.ports:type_name -> stellar.v1.PortForward
-	15, // 10: stellar.v1.PortsPublicResponse.view:type_name -> stellar.v1.PublicView
-	6,  // 11: stellar.v1.PortsPreviewRequest.port:type_name -> stellar.v1.PortForward
-	15, // 12: stellar.v1.PortsPreviewResponse.view:type_name -> stellar.v1.PublicView
-	17, // 13: stellar.v1.PublicView.ports:type_name -> stellar.v1.PublicPort
-	16, // 14: stellar.v1.PublicView.nodes:type_name -> stellar.v1.PublicNode
-	19, // 15: stellar.v1.PublicView.gaps:type_name -> stellar.v1.CheckFinding
-	18, // 16: stellar.v1.PublicPort.port:type_name -> stellar.v1.PublishedPort
-	20, // 17: stellar.v1.PublicPort.proxy:type_name -> stellar.v1.Proxy
-	0,  // 18: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
-	2,  // 19: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
-	4,  // 20: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
-	11, // 21: stellar.v1.Ports.Public:input_type -> stellar.v1.PortsPublicRequest
-	13, // 22: stellar.v1.Ports.Preview:input_type -> stellar.v1.PortsPreviewRequest
-	8,  // 23: stellar.v1.Ports.Gained:input_type -> stellar.v1.PortsGainedRequest
-	1,  // 24: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
-	3,  // 25: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
-	5,  // 26: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
-	12, // 27: stellar.v1.Ports.Public:output_type -> stellar.v1.PortsPublicResponse
-	14, // 28: stellar.v1.Ports.Preview:output_type -> stellar.v1.PortsPreviewResponse
-	9,  // 29: stellar.v1.Ports.Gained:output_type -> stellar.v1.PortsGainedResponse
-	24, // [24:30] is the sub-list for method output_type
-	18, // [18:24] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	12, // 7: stellar.v1.PortsPublicResponse.view:type_name -> stellar.v1.PublicView
+	6,  // 8: stellar.v1.PortsPreviewRequest.port:type_name -> stellar.v1.PortForward
+	12, // 9: stellar.v1.PortsPreviewResponse.view:type_name -> stellar.v1.PublicView
+	14, // 10: stellar.v1.PublicView.ports:type_name -> stellar.v1.PublicPort
+	13, // 11: stellar.v1.PublicView.nodes:type_name -> stellar.v1.PublicNode
+	16, // 12: stellar.v1.PublicView.gaps:type_name -> stellar.v1.CheckFinding
+	15, // 13: stellar.v1.PublicPort.port:type_name -> stellar.v1.PublishedPort
+	17, // 14: stellar.v1.PublicPort.proxy:type_name -> stellar.v1.Proxy
+	0,  // 15: stellar.v1.Ports.Add:input_type -> stellar.v1.PortsAddRequest
+	2,  // 16: stellar.v1.Ports.List:input_type -> stellar.v1.PortsListRequest
+	4,  // 17: stellar.v1.Ports.Remove:input_type -> stellar.v1.PortsRemoveRequest
+	8,  // 18: stellar.v1.Ports.Public:input_type -> stellar.v1.PortsPublicRequest
+	10, // 19: stellar.v1.Ports.Preview:input_type -> stellar.v1.PortsPreviewRequest
+	1,  // 20: stellar.v1.Ports.Add:output_type -> stellar.v1.PortsAddResponse
+	3,  // 21: stellar.v1.Ports.List:output_type -> stellar.v1.PortsListResponse
+	5,  // 22: stellar.v1.Ports.Remove:output_type -> stellar.v1.PortsRemoveResponse
+	9,  // 23: stellar.v1.Ports.Public:output_type -> stellar.v1.PortsPublicResponse
+	11, // 24: stellar.v1.Ports.Preview:output_type -> stellar.v1.PortsPreviewResponse
+	20, // [20:25] is the sub-list for method output_type
+	15, // [15:20] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_ports_proto_init() }
@@ -1418,13 +1254,14 @@ func file_stellar_v1_ports_proto_init() {
 	file_stellar_v1_check_proto_init()
 	file_stellar_v1_endpoints_proto_init()
 	file_stellar_v1_proxy_proto_init()
+	file_stellar_v1_ports_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_ports_proto_rawDesc), len(file_stellar_v1_ports_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

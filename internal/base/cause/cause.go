@@ -26,7 +26,7 @@ const (
 	PortShadowed       = "port-shadowed"
 	PortDropped        = "port-dropped"
 	PortForward        = "port-forward"
-	PortPin            = "port-pin"
+	PortMasquerade     = "port-masquerade"
 	PortClosed         = "port-closed"
 	PortSilent         = "port-silent"
 	PortUnlisted       = "port-unlisted"
@@ -158,7 +158,7 @@ var Order = []string{
 	DockerRules, BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Unencrypted, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU,
 	FormerNode, ServiceStray, ServiceCrashed, ServiceRestarting, ServiceUnhealthy,
 	ExitBypassed, Exit, ExitSilent, ExitDNS,
-	PortForward, PortPin, PortDropped, PortSilent, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
+	PortForward, PortMasquerade, PortDropped, PortSilent, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 	IPv6Host, IPv6Peer, IPv6Container, IPv4Only, HostNames, NameShadowed, NameShared, DockerIgnored,
 	DockerUnreadable, DockerHealth, DockerNetwork, DockerPort, DockerRange, ComposeOverride, ComposeSplit, ServiceCopies, MiddlewareMissing, Discovery, NetworkOverlap, Ptrace, FastPath, Endpoint, NotProbed,

@@ -14,9 +14,8 @@ import (
 // the failure.
 func (j *judgement) portForwards() {
 	for _, f := range j.f.PortForwards {
-		j.returnedTarget(f)
 		p := f.Problem
-		lastRanHere := f.TargetNode == "" && (f.FormerTarget.Node == j.f.Node || f.Pin.Node == j.f.Node)
+		lastRanHere := f.TargetNode == "" && f.Pin.Node == j.f.Node
 		involvesNode := f.Node == j.f.Node || f.TargetNode == j.f.Node || lastRanHere
 		if p == nil || !involvesNode || p.Code == cause.AgentDown {
 			continue
@@ -40,15 +39,5 @@ func (j *judgement) portForwards() {
 			found.Message = fmt.Sprintf("port %s of node %s: %s", f.Listen(), f.Node, p.Message)
 		}
 		j.record(found)
-	}
-}
-
-// returnedTarget reports a port whose former target runs again, on its listener and on the nodes of both targets. It is an
-// error, because the port may lead to a container that was never meant to be public.
-func (j *judgement) returnedTarget(f api.PortForward) {
-	w := f.Warning
-	involvesNode := slices.Contains([]string{f.Node, f.TargetNode, f.FormerTarget.Node}, j.f.Node)
-	if w != nil && w.Code == cause.PortPin && involvesNode {
-		j.error(w.Code, w.Subject, fmt.Sprintf("port %s of node %s: %s", f.Listen(), f.Node, w.Message), w.Mend)
 	}
 }

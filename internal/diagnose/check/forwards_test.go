@@ -29,18 +29,14 @@ func TestForwardFindingNamesPortOnce(t *testing.T) {
 func TestPortFindingsReachTheTargetsMachine(t *testing.T) {
 	here, elsewhere := ipam.PortTarget{Node: healthy().Node, Name: "web"}, ipam.PortTarget{Node: "elsewhere", Name: "web"}
 	closed := &api.CheckFinding{Severity: api.SeverityError, Code: cause.PortForward, Message: "closed"}
-	returned := &api.CheckFinding{Severity: api.SeverityWarning, Code: cause.PortPin, Message: "returned"}
 	for _, tt := range []struct {
 		name string
 		port api.PortForward
 		want string
 	}{
-		{"the target last ran here", api.PortForward{FormerTarget: here, Problem: closed}, cause.PortForward},
-		{"the port is pinned to this node", api.PortForward{Pin: here, Problem: closed}, cause.PortForward},
-		{"the target last ran elsewhere", api.PortForward{FormerTarget: elsewhere, Problem: closed}, ""},
-		{"the port has moved away, and fails there", api.PortForward{TargetNode: "elsewhere", FormerTarget: here, Problem: closed}, ""},
-		{"the former target runs here", api.PortForward{TargetNode: "elsewhere", FormerTarget: here, Warning: returned}, cause.PortPin},
-		{"both targets run elsewhere", api.PortForward{TargetNode: "elsewhere", FormerTarget: elsewhere, Warning: returned}, ""},
+		{"the target last ran here", api.PortForward{Pin: here, Problem: closed}, cause.PortForward},
+		{"the target last ran elsewhere", api.PortForward{Pin: elsewhere, Problem: closed}, ""},
+		{"a replica elsewhere has the port, and fails there", api.PortForward{TargetNode: "elsewhere", Pin: here, Problem: closed}, ""},
 	} {
 		f := healthy()
 		tt.port.Node = "listener"

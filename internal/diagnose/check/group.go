@@ -115,7 +115,7 @@ var clusterWideCauses = []string{cause.NameShared, cause.NameShadowed, cause.Ser
 // sharedCauses are problems of one node, port or network that several nodes can notice.
 var sharedCauses = []string{
 	cause.PeerUnreachable, cause.AgentDown, cause.NoLeader, cause.Clock, cause.AllowFrom, cause.Router, cause.WireGuard, cause.PortForward, cause.PortSilent,
-	cause.PortPin,
+	cause.PortMasquerade,
 }
 
 // MergeAcross keeps one finding for each cause that several nodes have reported. Unless the cause is cluster-wide, the

@@ -46,19 +46,6 @@ func (c *Compose) exposure(ctx context.Context, cl *client.Client, j *joining, s
 	return exposure
 }
 
-// gainedPorts returns the forwarded ports that will newly lead to the given services, or to the other containers of a
-// network that the plan connects.
-func (c *Compose) gainedPorts(ctx context.Context, cl *client.Client, j *joining, services []string) (ports engine.GainedPorts) {
-	planned := c.plan.Containers(services, c.cluster.Local.Split())
-	for _, n := range j.connections {
-		ports = append(ports, n.GainedPorts...)
-		for i := range planned {
-			planned[i].Connected = planned[i].Connected || planned[i].Network == n.Network
-		}
-	}
-	return append(ports, engine.PortsGainedBy(ctx, c.env, cl, planned)...)
-}
-
 // sayRestarts tells the user which containers restart because a managed network needs new settings, and returns these
 // containers. A dry run also names the networks that the agent would create.
 func (c *Compose) sayRestarts(j *joining) (restarts []api.DockerContainer) {

@@ -50,7 +50,7 @@ func (c Connector) hostNetworkID(ctx context.Context) string {
 }
 
 // Connect connects Docker networks. It asks for confirmation if the containers would become reachable from
-// other machines' containers, visible to proxies, or the target of a forwarded port.
+// other machines' containers, or visible to proxies.
 func (c Connector) Connect(ctx context.Context, names []string, join bool) (ConnectionReport, error) {
 	call := api.DockerConnection{Networks: namedSpecs(names), HostNetworkID: c.hostNetworkID(ctx), Join: join, DryRun: true}
 	plan, err := c.Client.ConnectDocker(ctx, call)
@@ -70,7 +70,6 @@ func (c Connector) Connect(ctx context.Context, names []string, join bool) (Conn
 		if n.Discovery {
 			exposure.AddDocker(n.Network, n.DockerNetwork)
 		}
-		actions = append(actions, engine.GainedPorts(n.GainedPorts).Announce(c.Env)...)
 	}
 	actions = append(actions, exposure.Announce(c.Env)...)
 	call.DryRun = false

@@ -54,7 +54,6 @@ func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, services 
 	exposure := c.exposure(ctx, cl, j, services)
 	unlabelled := c.droppingOldLabels(services, j.unconnectable)
 	actions := c.announce(j, c.sayRecreations(ctx, services, unlabelled), exposure)
-	actions = append(actions, c.gainedPorts(ctx, cl, j, services).Announce(c.env)...)
 	if err := c.cluster.Approve(ctx, cl, j.networks, actions); err != nil {
 		return err
 	}

@@ -151,8 +151,7 @@ func (d *deployment) announceExposure(ctx context.Context, cl *client.Client) (a
 	}
 	exposure := d.plan.Exposure(d.services, d.scale, existing)
 	exposure.DropListed(ctx, cl)
-	ports := engine.PortsGainedBy(ctx, d.env, cl, d.plan.Containers(d.services, d.cluster.Local.Split()))
-	return append(exposure.Announce(d.env), ports.Announce(d.env)...), nil
+	return exposure.Announce(d.env), nil
 }
 
 // start implements `compose start` and `compose restart`. It skips dependencies that have no container, because they may run

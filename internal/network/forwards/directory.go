@@ -1,8 +1,8 @@
-// Package forwards applies the cluster's forwarded ports on this node. For each port, it finds a target container by name
-// and configures NAT in the kernel. Package portforward describes the packet path. This package runs in the agent. Start
-// with keeper.go.
+// Package forwards applies the cluster's forwarded ports on this node. For each port, it finds a container of the pinned
+// target and configures NAT in the kernel. Package portforward describes the packet path. This package runs in the agent.
+// Start with keeper.go; target.go says which containers may get a port.
 //
-// The container is chosen in two independent steps:
+// The container is chosen in two independent steps, and each step obeys the pin:
 //   - Clients connect to one node, called the listener. The listener picks a destination node.
 //   - Every possible destination node picks one of its own containers in advance.
 //
@@ -25,17 +25,21 @@ import (
 
 // Directory is a snapshot of the cluster state that concerns the forwarded ports and their target containers.
 type Directory struct {
-	Ports    []ipam.PortForward `json:"ports,omitempty"` // the oldest first
+	// Ports lists the oldest port first. A port with a legacy pin has the pin that this node has derived; see legacy.go.
+	Ports    []ipam.PortForward `json:"ports,omitempty"`
+	Stored   []Stored           `json:"stored,omitempty"` // one entry for each port, in the order of Ports
 	Machines []Machine          `json:"machines,omitempty"`
 	Policy   routes.Policy      `json:"policy"`
 	Internal []string           `json:"internal,omitempty"` // the names of the internal networks
-	Managed  []string           `json:"managed,omitempty"`  // the names of the networks for which each node keeps a Docker network
 	Splits   project.Splits     `json:"splits,omitempty"`
-	// Histories has one entry for each port, in the order of Ports. It is this node's own knowledge, and not a part of the
-	// cluster state.
-	Histories []History `json:"histories,omitempty"`
 	// Hosts contains one entry for each address of each target container, sorted by address.
 	Hosts []zone.Host `json:"hosts,omitempty"`
+}
+
+// Stored is a port's pin in the replicated state.
+type Stored struct {
+	ipam.PortPin
+	Added ipam.Revision `json:"added,omitzero"` // see ipam.State.PortRevision; zero if it is not known yet
 }
 
 // Machine is a node that holds a subnet of the default network.
@@ -55,7 +59,7 @@ type Machine struct {
 func DirectoryOf(v replica.View) Directory {
 	d := Directory{Ports: v.PortForwards(), Policy: routes.PolicyOf(v.State), Splits: project.SplitsOf(v.Placements())}
 	for _, f := range d.Ports {
-		d.Histories = append(d.Histories, History{Port: f.ListenPort, Added: v.PortRevision(f.ListenPort)})
+		d.Stored = append(d.Stored, Stored{PortPin: f.PortPin, Added: v.PortRevision(f.ListenPort)})
 	}
 	for n := range v.Nodes() {
 		sub, holds := v.SubnetIn(ipam.DefaultNetwork, n.ID)
@@ -73,9 +77,6 @@ func DirectoryOf(v replica.View) Directory {
 	for _, n := range c.Networks {
 		if v.Access(n.Name).Internal {
 			d.Internal = append(d.Internal, n.Name)
-		}
-		if v.InDocker(n.Name) {
-			d.Managed = append(d.Managed, n.Name)
 		}
 	}
 	return d
@@ -106,15 +107,16 @@ type containerKey struct {
 
 func keyOf(h zone.Host) containerKey { return containerKey{h.Node, h.Owner} }
 
-func isTarget(h zone.Host, f ipam.PortForward) bool {
+// hasName reports whether a host has the name of f's target in f's network.
+func hasName(h zone.Host, f ipam.PortForward) bool {
 	return h.Network == f.Network && h.IsCalled(f.Target)
 }
 
-// SetHosts fills d.Hosts from the given DNS entries. It keeps only the containers that a forwarded port points to.
+// SetHosts fills d.Hosts from the given DNS entries. It keeps only the containers that have the name of a port's target.
 func (d *Directory) SetHosts(all []zone.Host) {
 	wanted := map[containerKey]bool{}
 	for _, h := range all {
-		if slices.ContainsFunc(d.Ports, func(f ipam.PortForward) bool { return isTarget(h, f) }) {
+		if slices.ContainsFunc(d.Ports, func(f ipam.PortForward) bool { return hasName(h, f) }) {
 			wanted[keyOf(h)] = true
 		}
 	}
@@ -133,13 +135,13 @@ type Container struct {
 // Containers returns the containers to which the forwarded port f may lead. They have its target's name, and its pin
 // admits them.
 func (d Directory) Containers(f ipam.PortForward) []Container {
-	return slices.DeleteFunc(d.named(f), func(c Container) bool { return !d.admits(f, c.Target) })
+	return slices.DeleteFunc(d.named(f), func(c Container) bool { return !d.admits(f, c.Host) })
 }
 
 // named returns all containers that match the target name of the forwarded port f.
 func (d Directory) named(f ipam.PortForward) (all []Container) {
 	for _, h := range d.Hosts {
-		if !isTarget(h, f) {
+		if !hasName(h, f) {
 			continue
 		}
 		own := slices.DeleteFunc(slices.Clone(d.Hosts), func(o zone.Host) bool { return keyOf(o) != keyOf(h) || slices.Contains(d.Internal, o.Network) })

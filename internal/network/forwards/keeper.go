@@ -52,8 +52,7 @@ type Sources struct {
 	Exit func() portforward.Exit
 	// Propose commits a command to the replicated state.
 	Propose func(context.Context, ipam.Command, ...ipam.Command) error
-	// Reports asks another node for its choices among its containers.
-	Reports func(context.Context, ipam.NodeID) (map[ipam.ListenPort]Report, error)
+	Reports FetchReports
 	// Tunnel connects the Keeper to WireGuard's list of allowed source addresses; see func Outside.
 	//   - Changed signals that the list may need an update.
 	//   - AdmitsOutside reports whether the list currently includes addresses outside the cluster.
@@ -63,6 +62,9 @@ type Sources struct {
 	}
 }
 
+// FetchReports asks another node what it knows about this listener's ports.
+type FetchReports func(context.Context, ipam.NodeID) (map[ipam.ListenPort]Report, error)
+
 // Keeper keeps the kernel's configuration in sync with the cluster's forwarded ports. Create it with New, apply the
 // Spec that Resumed returns, and then call Run.
 type Keeper struct {
@@ -71,18 +73,16 @@ type Keeper struct {
 	log     *slog.Logger
 	wake    chan struct{}
 	pinsDue chan struct{}               // wakes syncPins
+	sources atomic.Pointer[Sources]     // nil until Run starts
 	active  atomic.Bool                 // the cluster has forwarded ports
 	file    atomicfile.StateFile[saved] // used only by Run
 	failure string                      // the last error that Run logged
 
-	mu     sync.Mutex // guards the fields below
-	state  saved
-	routes []Route
-	done   chan struct{} // closed when the next round ends
-
-	monitor  func() monitor.Snapshot       // Sources.Monitor; nil until Run starts
-	expected map[ipam.ListenPort]time.Time // see Expect
-	reports  map[question]Report           // the answers of Sources.Reports that no round has read yet
+	mu      sync.Mutex // guards the fields below
+	state   saved
+	routes  []Route
+	done    chan struct{} // closed when the next round ends
+	updates []pinUpdate   // the result of the last round for syncPins
 }
 
 // New returns the Keeper for node self, and loads the state that a previous agent process saved in file.
@@ -90,7 +90,6 @@ func New(self ipam.NodeID, file, boot string, log *slog.Logger) *Keeper {
 	k := &Keeper{
 		self: self, boot: boot, log: log,
 		wake: make(chan struct{}, 1), pinsDue: make(chan struct{}, 1), done: make(chan struct{}),
-		expected: map[ipam.ListenPort]time.Time{},
 	}
 	stored, err := load(file, self)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -152,9 +151,7 @@ func (k *Keeper) Await(ctx context.Context, index uint64) error {
 
 // Run reconciles the forwarded ports until ctx ends. It leaves the kernel's configuration in place when it returns.
 func (k *Keeper) Run(ctx context.Context, src Sources) error {
-	k.mu.Lock()
-	k.monitor = src.Monitor
-	k.mu.Unlock()
+	k.sources.Store(&src)
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { k.syncPins(ctx, src) })
@@ -178,16 +175,15 @@ func (k *Keeper) Run(ctx context.Context, src Sources) error {
 // round computes this node's Spec, applies it to the kernel, and saves it. It returns false if a retry is needed.
 func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	k.mu.Lock()
-	last, all := k.state, k.routes
+	last, all, updates := k.state, k.routes, k.updates
 	k.mu.Unlock()
 	next, complete, exit := last, false, src.Exit()
 	deliveries := newDeliveries(src, last.Spec)
 	if src.Own.Observed() {
 		next, complete = k.observe(src, last)
-		next.Directory.Histories = next.Directory.withReports(k.takeReports())
 		planner := Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}
-		next.Spec, all, next.Directory.Histories = planner.pinAndPlan(k.isExpected)
-		k.logPins(last.Directory, next.Directory)
+		next.Spec, all = planner.Plan()
+		updates = planner.pinUpdates(all)
 	} else if exit.Equal(last.Spec.Exit) { // The ports must wait for containerd, but the exits must not.
 		return false
 	}
@@ -205,8 +201,8 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	k.logFailure(ctx, err)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.state, k.routes = next, all
-	if len(next.Directory.questions(k.self, all))+len(next.Directory.unreplicatedPins(k.self)) > 0 {
+	k.state, k.routes, k.updates = next, all, updates
+	if len(updates) > 0 {
 		chans.Notify(k.pinsDue)
 	}
 	close(k.done)
@@ -256,23 +252,6 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	others = slices.DeleteFunc(others, func(h zone.Host) bool { return h.Node == k.self })
 	next.Directory.SetHosts(slices.AppendSeq(others, maps.Values(own.Hosts)))
 	return next, complete
-}
-
-// logPins logs each port that this listener has newly pinned, or whose former target has newly returned.
-func (k *Keeper) logPins(last, next Directory) {
-	for _, f := range next.Ports {
-		if f.Node != next.ByID(k.self).Name || f.PinChosen {
-			continue
-		}
-		if pin := next.PinOf(f); pin.Node != "" && !pin.IsSame(last.HistoryOf(f.ListenPort).Pin) {
-			k.log.Info("a forwarded port is pinned, because its target has a namesake", "port", f.Port, "target", pin.String())
-		}
-		_, _, wasKnown := last.Returned(f)
-		if present, former, found := next.Returned(f); found && !wasKnown {
-			k.log.Warn("the former target of a forwarded port runs again; `stellar check` prints the commands that choose a target",
-				"port", f.Port, "target", present.String(), "former", former.String())
-		}
-	}
 }
 
 func (k *Keeper) logFailure(ctx context.Context, err error) {

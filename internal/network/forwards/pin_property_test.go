@@ -3,45 +3,59 @@ package forwards
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 
 	"stellar.io/stellar/internal/linux/portforward"
-	"stellar.io/stellar/internal/project"
 )
 
-// walkContainers lists what a pinWalk can run. Only the two containers of project shop are replicas.
-var walkContainers = []string{
-	"home/blue", "home/green", "home/edge named", "home/lan plain", "home/one alias", "home/two alias", "home/shop",
-	"attic/blue", "attic/shop", "attic/nas external", "server/site", "server/trial",
+// walkContainers lists what a pinWalk can run. Containers are replicas if and only if they have the same group. The test
+// states that by hand, so that it does not repeat the rules that it checks.
+var walkContainers = []struct{ description, group string }{
+	{"home/blue", "blue at home"},
+	{"attic/blue", "blue in the attic"},
+	{"home/green", "green"},
+	{"home/edge named", "edge"},
+	{"home/lan plain", "web at home"},
+	{"attic/lan plain", "web in the attic"},
+	{"home/test plain staging", "web in staging"},
+	{"home/one alias", "one"},
+	{"home/two alias", "two"},
+	{"home/shop", "shop"},
+	{"attic/shop", "shop"},
+	{"home/red labelled", "the label"},
+	{"attic/pink alias labelled", "the label"},
+	{"server/rose labelled default", "the label"},
+	{"attic/grey labelled staging", "the label in staging"},
+	{"attic/nas external", "nas"},
+	{"server/site", "site"},
+	{"server/trial vpn", "trial"},
 }
 
 // pinWalk changes a pinBed at random, and checks after each round where the visitors arrive.
 type pinWalk struct {
 	*pinBed
 	random    *rand.Rand
-	pool      []string // the part of walkContainers that this walk uses
+	pool      []string          // the descriptions that this walk uses
+	groups    map[string]string // by the container's name
 	hasLeader bool
-	target    string // the container that visitors last reached, as long as it has run since
+	target    string // the group that the operator has last chosen
 	steps     []string
 }
 
-// TestPortNeverLeavesRunningTarget checks that a port whose target still runs leads nowhere else, except to a replica or
-// by `port add --pin`.
-func TestPortNeverLeavesRunningTarget(t *testing.T) {
+// TestPortLeadsOnlyToItsTarget checks that, whatever starts, stops, is renamed or moves, a port leads to its recorded
+// target, to a replica of it, or nowhere. It leads nowhere only if none of them runs, or if the listener cannot know.
+func TestPortLeadsOnlyToItsTarget(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(300) {
-		w := &pinWalk{pinBed: newPinBed(t), random: rand.New(rand.NewPCG(seed, 0)), hasLeader: seed%3 != 0}
-		w.staysUp, w.cluster.Splits = true, project.Splits{"shop": {"attic", "home"}}
-		w.steps = []string{fmt.Sprintf("seed %d, leader %t", seed, w.hasLeader)}
-		for _, i := range w.random.Perm(len(walkContainers))[:2+seed%4] {
-			description := walkContainers[i]
-			if seed%5 == 0 { // In a managed network, one project's name on two machines would make replicas.
-				description = strings.Replace(description, "attic/blue", "attic/red", 1) + " managed"
-			}
-			w.pool = append(w.pool, description)
+	for seed := range uint64(400) {
+		w := &pinWalk{pinBed: newPinBed(t), random: rand.New(rand.NewPCG(seed, 0)), hasLeader: seed%3 != 0, groups: map[string]string{}}
+		w.staysUp, w.steps = true, []string{fmt.Sprintf("seed %d, leader %t", seed, w.hasLeader)}
+		for _, i := range w.random.Perm(len(walkContainers))[:2+seed%8] {
+			c := walkContainers[i]
+			w.pool, w.groups[strings.Fields(c.description)[0]] = append(w.pool, c.description), c.group
 		}
+		w.step("+" + w.pool[0])
+		w.choose(0)
 		for range 40 {
 			w.change()
 		}
@@ -59,7 +73,7 @@ func (w *pinWalk) change() {
 		w.step("heal")
 	case kind == 1:
 		w.step("cut")
-	case i < 0 && (len(w.hosts) == 0 || kind < 6):
+	case i < 0 && (len(w.hosts) == 0 || kind < 7):
 		w.step("+" + first)
 	case i < 0:
 	case kind == 2 && w.hasLeader && !w.isCutOff:
@@ -78,25 +92,25 @@ func (w *pinWalk) change() {
 	}
 }
 
-// restartAgent restarts one agent. It forgets its Spec, as after a reboot.
+// restartAgent restarts one agent. It forgets its Spec, as after a reboot, or its whole file, as after a replacement.
 func (w *pinWalk) restartAgent() {
 	node := w.cluster.Machines[w.random.IntN(len(w.cluster.Machines))].ID
 	w.restart(node)
 	state := w.states[node]
 	state.Spec = portforward.Spec{}
+	if w.random.IntN(2) == 0 {
+		state = saved{}
+	}
 	w.states[node] = state
 	w.steps = append(w.steps, "restart "+string(node))
 	w.step()
 }
 
-// choose pins the port to a running container, with the selector that a fix would print.
+// choose pins the port to a running container.
 func (w *pinWalk) choose(i int) {
-	d := w.states["server"].Directory
-	choices := d.Choices(w.cluster.Ports[0])
-	chosen := slices.IndexFunc(choices, func(c Choice) bool { return c.IsSame(d.TargetOf(w.hosts[i])) })
-	w.target = nameOf(w.hosts[i])
-	w.step("!" + choices[chosen].Selector)
-	w.wantReturned("")
+	name := nameOf(w.hosts[i])
+	w.target = w.groups[name]
+	w.step("!"+name, "masquerade")
 }
 
 // step applies changes between two rounds, and checks the result.
@@ -114,23 +128,13 @@ func (w *pinWalk) step(changes ...string) {
 }
 
 func (w *pinWalk) check() {
-	if w.find(w.target) < 0 {
-		w.target = ""
+	got := nameOf(w.reached())
+	if got != "" && w.groups[got] != w.target {
+		w.t.Fatalf("the port of %q leads to %s after: %s", w.target, got, strings.Join(w.steps, ", "))
 	}
-	got := w.reached()
-	isReplica := strings.HasSuffix(got, "/shop") && strings.HasSuffix(w.target, "/shop")
-	// A pin that only the listener knows fails closed: after a namesake has replaced its target unseen, and on the node of a
-	// replica.
-	hasOwnPin := len(w.states["server"].Directory.unreplicatedPins("server")) > 0
-	failsClosed := hasOwnPin && (slices.Contains(w.steps, "cut") || strings.HasSuffix(w.target, "/shop"))
-	switch {
-	case got == "" && w.isCutOff:
-		return
-	case got == "" && failsClosed:
-	case w.target != "" && got != w.target && !isReplica:
-		w.t.Fatalf("the port leaves %s for %q after: %s", w.target, got, strings.Join(w.steps, ", "))
-	case got == "" && w.routes["server"].Problem.Code == "" && w.hasLeader:
-		w.t.Fatalf("the listener forwards to a node that delivers nothing after: %s", strings.Join(w.steps, ", "))
+	for _, h := range w.hosts {
+		if got == "" && !w.isCutOff && w.groups[nameOf(h)] == w.target {
+			w.t.Fatalf("the port is closed although %s runs after: %s", nameOf(h), strings.Join(w.steps, ", "))
+		}
 	}
-	w.target = got
 }

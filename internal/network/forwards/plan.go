@@ -11,8 +11,6 @@ import (
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/zone"
-	"stellar.io/stellar/internal/network/external"
-	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -28,6 +26,9 @@ type Route struct {
 	// container. The two nodes cannot both be active, because a machine accepts external clients from only one
 	// WireGuard peer.
 	Standby bool
+	// HidesClients is true if Container sees a private address in place of each client's, or would if the port were
+	// masqueraded. Another node than the container's knows that only of an external service.
+	HidesClients bool
 	// Target is the kernel configuration for the container's node. It is zero on the listening node.
 	Target portforward.Target
 }
@@ -88,27 +89,18 @@ const rankUnusable = zone.RankDead + 1
 
 // candidates ranks the target containers of f, best first. It skips a container if keep returns false.
 //
-// The port's target and its replicas come first, so a container that merely shares an alias does not take the port from
-// them. That ends if they cannot be reached, or fail the probe of the label stellar.io/ready, as in DNS. In a tie the target
-// itself wins, and then the port's current destination address.
+// In a tie the pinned container wins, and then the port's current destination address.
 func (p Planner) candidates(f ipam.PortForward, keep func(Container) bool) (all []candidate) {
 	for _, c := range p.Containers(f) {
 		if keep(c) {
 			all = append(all, p.candidate(f, c))
 		}
 	}
-	target, current := p.HistoryOf(f.ListenPort).Present, p.lastDestination(f).Addr
-	if f.PinChosen {
-		target = p.PinOf(f)
-	}
-	keepsPort := func(c candidate) bool {
-		return target.Node != "" && c.rank < zone.RankNotReady && p.areInterchangeable(f, target, c.Container.Target)
-	}
+	current := p.lastDestination(f).Addr
 	slices.SortStableFunc(all, func(a, b candidate) int {
 		return cmp.Or(
-			trueFirst(keepsPort(a), keepsPort(b)),
 			cmp.Compare(a.rank, b.rank),
-			trueFirst(target.IsSame(a.Container.Target), target.IsSame(b.Container.Target)),
+			trueFirst(f.Pin.IsSame(a.Container.Target), f.Pin.IsSame(b.Container.Target)),
 			trueFirst(a.to.Addr() == current, b.to.Addr() == current),
 		)
 	})
@@ -157,10 +149,12 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 	if !out.to.IsValid() {
 		return fail("on node "+m.Name+": stellar ps", "the agent has not found an interface of %s yet", f.Target)
 	}
-	var peer monitor.Peer
-	if m.ID != p.Self && p.Monitor != nil {
-		peer = p.Monitor().Of(m.ID)
+	out.HidesClients = hidesClients(c, out.delivery)
+	if out.HidesClients && NeedsMasquerade(f) {
+		out.to, out.delivery, out.Problem = netip.AddrPort{}, portforward.Delivery{}, MasqueradeFinding(c.Target)
+		return out
 	}
+	peer := p.peer(m.ID)
 	state := zone.MachineStateOf(peer)
 	state.Draining = m.Draining
 	// DNS omits a replica that fails its readiness probe (the label stellar.io/ready). A forwarded port still uses such
@@ -170,6 +164,28 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 		return fail(cause.FixPeer(m.Name), "node %s, which has %s, does not answer", m.Name, f.Target)
 	}
 	return out
+}
+
+// peer returns the results of the probes of another machine, or the zero value if there are none.
+func (p Planner) peer(node ipam.NodeID) monitor.Peer {
+	if node == p.Self || p.Monitor == nil {
+		return monitor.Peer{}
+	}
+	return p.Monitor().Of(node)
+}
+
+// hidesClients reports whether a container sees a private address in place of each client's.
+func hidesClients(c Container, delivery portforward.Delivery) bool {
+	return c.Target.External || delivery.Masquerade
+}
+
+// MasqueradeFinding says why a target gets no public port without --masquerade. It has no fix, which package portadmin adds.
+func MasqueradeFinding(t ipam.PortTarget) cause.Finding {
+	message := t.String() + " would see a private address in place of each visitor's"
+	if !t.External {
+		message += ", because its replies do not return through that node, as with macvlan or a VPN"
+	}
+	return cause.Finding{Code: cause.PortMasquerade, Message: message}
 }
 
 // path returns the network path between two machines. Between this node and a known peer, it returns the live entry
@@ -242,42 +258,20 @@ func (p Planner) lastDestination(f ipam.PortForward) portforward.Destination {
 	return portforward.Destination{}
 }
 
-// explainInactive says why f leads to no container. Package portadmin adds the commands that move the port.
-func (p Planner) explainInactive(f ipam.PortForward) cause.Finding {
+// explainClosed says why f leads to no container. It has no fix, which package portadmin adds.
+func explainClosed(f ipam.PortForward) cause.Finding {
 	found := cause.Finding{Code: cause.PortForward}
-	pin := p.PinOf(f)
-	switch last := cmp.Or(pin, p.HistoryOf(f.ListenPort).Present); {
-	case last.External && p.ByName(last.Node).ID != "":
-		found.Message = fmt.Sprintf("the port's target, the %s, is missing from network %s", last, f.Network)
-		add := project.AddExternalAgain(last.Name, f.Network, p.targetPorts(f))
-		found.Mend = "if `stellar service ls` does not list it, add it again " + add.On("node "+last.Node).Quoted()
-	case pin.Node != "" && p.ByName(pin.Node).ID == "":
-		found.Message = fmt.Sprintf("the port is pinned to %s, but that node is no longer a member", pin)
-	case pin.Node != "":
-		found.Message = fmt.Sprintf("the port is pinned to %s, which does not run in network %s", pin, f.Network)
-		found.Mend = "start " + pin.String()
-	case p.IsUndecided(f):
-		found.Message = fmt.Sprintf("the port forwards nothing, because unrelated containers have used the name %s, and node %s cannot tell which one you meant", f.Target, f.Node)
+	switch {
+	case f.Pin.Node == "":
+		found.Message = "the port is closed, because it has no recorded target"
+	case f.PinVoid:
+		found.Message = fmt.Sprintf("the port is closed, because its target was %s, and that node has been removed", f.Pin)
+	case f.Pin.External:
+		found.Message = fmt.Sprintf("the port is closed, because its target, %s, is missing from network %s", f.Pin, f.Network)
 	default:
-		found.Message = fmt.Sprintf("no running container is called %s in network %s", f.Target, f.Network)
-		found.Mend = "start the container; `stellar dns ls` lists the names"
-		if last.Node == "" { // A new or replaced listener does not know what the target was.
-			found.Mend = "start the container, or add the external service with `stellar service add`; `stellar dns ls` lists the names"
-		}
+		found.Message = fmt.Sprintf("the port is closed, because its target, %s, does not run in network %s", f.Pin, f.Network)
 	}
 	return found
-}
-
-// targetPorts returns the ports of f's target to which any port is forwarded, as a value for `service add --port`.
-func (d Directory) targetPorts(f ipam.PortForward) string {
-	var ports external.Ports
-	for _, other := range d.Ports {
-		r := external.PortRange{Protocol: other.Protocol, First: other.TargetPort, Last: other.TargetPort + other.Count - 1}
-		if other.Network == f.Network && other.Target == f.Target && !slices.Contains(ports, r) {
-			ports = append(ports, r)
-		}
-	}
-	return ports.String()
 }
 
 // planListener chooses the destination for a port on which this node listens. It returns the port's kernel
@@ -286,10 +280,10 @@ func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Rou
 	if f.AllowFrom != "" {
 		l.Restricted, l.Clients = true, f.AllowFrom.Prefixes()
 	}
-	all := p.candidates(f, func(c Container) bool { return !p.mayMissPin(f, c.Node) })
+	all := p.candidates(f, func(Container) bool { return true })
 	l.Destination = destination(Range(f), all)
 	if len(all) == 0 {
-		return l, Route{PortForward: f, Problem: p.explainInactive(f)}
+		return l, Route{PortForward: f, Problem: explainClosed(f)}
 	}
 	for _, c := range all {
 		if c.to.IsValid() && c.Machine.ID != p.Self && !slices.Contains(l.Remotes, c.to.Addr()) {
@@ -303,24 +297,14 @@ func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Rou
 	return l, r
 }
 
-// mayMissPin reports whether the node of a replica might give f to a namesake, because it does not know the listener's
-// pin yet. A node that has the port already keeps its target.
-func (p Planner) mayMissPin(f ipam.PortForward, node ipam.NodeID) bool {
-	m, pin := p.ByID(node), p.PinOf(f)
-	choosesAlone := node != p.Self && m.Name != pin.Node && !pin.IsSame(f.Pin)
-	isExcluded := func(c Container) bool { return c.Node == node && !p.admits(f, c.Target) }
-	return choosesAlone && p.lastDestination(f).Addr != m.Transit && slices.ContainsFunc(p.named(f), isExcluded)
-}
-
 // planTarget plans the local delivery for a port on which another node listens. ok is false if the listening node is
-// unknown, or if this node runs no target container. A port that is pinned to this node, and finds only namesakes there,
-// gets a Route with a Problem.
+// unknown, or if this node has nothing to do with the port. A port that is pinned to this node, and finds no container on
+// any node, gets a Route with a Problem.
 func (p Planner) planTarget(f ipam.PortForward, listener Machine) (r Route, ok bool) {
-	all := p.candidates(f, func(c Container) bool { return c.Node == p.Self })
-	runsOnlyNamesakes := len(all) == 0 && slices.ContainsFunc(p.named(f), func(c Container) bool { return c.Node == p.Self })
-	if runsOnlyNamesakes && p.PinOf(f).Node == p.ByID(p.Self).Name { // The listener may not know this node's pin yet.
-		return Route{PortForward: f, Problem: p.explainInactive(f)}, true
+	if f.Pin.Node == p.ByID(p.Self).Name && len(p.Containers(f)) == 0 {
+		return Route{PortForward: f, Problem: explainClosed(f)}, true
 	}
+	all := p.candidates(f, func(c Container) bool { return c.Node == p.Self })
 	if len(all) == 0 || listener.ID == "" {
 		return r, false
 	}

@@ -25,6 +25,7 @@ func TestPortChoosesReplica(t *testing.T) {
 			Machines: []Machine{{ID: "a", Name: "server"}},
 			Ports:    []ipam.PortForward{{ListenPort: ipam.ListenPort{Node: "server", Port: 80, Count: 1}, Network: "default", Target: "web", TargetPort: 80}},
 		}}
+		p.Ports[0].Pin = ipam.PortTarget{Node: "server", Name: "web-1", Service: "web", ByLabel: true}
 		last := netip.MustParseAddr("172.16.0.1")
 		for _, h := range replicas {
 			last = last.Next()
@@ -37,29 +38,15 @@ func TestPortChoosesReplica(t *testing.T) {
 	}
 }
 
-// A container of ctr with the labels stellar.io/service and stellar.io/ready publishes no marks. Its port must still pass to
-// a better replica, also if the containers are named like their service.
+// A port passes to a better replica, also if the containers are named like their service.
 func TestPortLeavesReplicaThatIsNotReady(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct {
-		first, second string
-		isPinned      bool
-	}{{"one", "two", false}, {"one", "two", true}, {"web", "web", false}} {
-		b := newPinBed(t)
-		b.do("+home/first managed", "+attic/second managed")
-		for i, name := range []string{tt.first, tt.second} {
-			h := &b.hosts[i]
-			h.Name, h.Project, h.Port = name, "", 80
-		}
-		b.round()
-		if tt.isPinned {
-			b.do("!home")
-		}
-		b.want("home/first")
-		b.hosts[0].Unready = true
-		b.round()
-		b.want("attic/second")
-	}
+	b := newPinBed(t)
+	b.play("+home/first plain labelled, +attic/second plain labelled, !home/first", true)
+	b.hosts[0].Port, b.hosts[1].Port = 80, 80
+	b.play("heal, >home/first", true)
+	b.hosts[0].Unready = true
+	b.play("heal, >attic/second", true)
 }
 
 // TestPortRanksMachineThatHasNotAnswered simulates a peer that has been silent since this node rebooted. The peer's

@@ -1,6 +1,7 @@
 package forwards
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 
@@ -33,69 +34,73 @@ func (s saved) SameAs(other saved) bool {
 // NeedsFile reports whether the cluster has forwarded ports.
 func (s saved) NeedsFile() bool { return len(s.Directory.Ports) > 0 }
 
-// level7Fields holds the fields of the state file that only the release of level 7 wrote.
-type level7Fields struct {
-	Directory struct {
-		Histories []struct {
-			Served []ipam.PortTarget `json:"served"` // the targets to which the port has led, the oldest first
-		} `json:"histories"`
-	} `json:"directory"`
+// history is what the state files of levels 7 and 8 hold about the targets of one port.
+type history struct {
+	Added ipam.Revision `json:"added"`
+	// Present is the target to which the port leads or last led, and Container is the container that it used.
+	Present   ipam.PortTarget `json:"present"`
+	Container containerKey    `json:"container"`
+	Pin       ipam.PortTarget `json:"pin"` // It may not be replicated. At level 7 it may name only a node.
 }
 
-// load reads the state file of the node self. If an earlier release wrote the file, load converts the histories, so that
-// each port keeps its target.
+// load reads the state file of the node self. If an earlier release wrote the file, load derives a pin for each port, so
+// that the port keeps its target.
 func load(file string, self ipam.NodeID) (saved, error) {
 	var s saved
-	var old level7Fields
+	var old struct {
+		Directory struct {
+			Histories []history `json:"histories"`
+		} `json:"directory"`
+	}
 	for _, into := range []any{&s, &old} {
 		if err := atomicfile.ReadJSON(file, into); err != nil {
 			return saved{}, err
 		}
 	}
-	p := Planner{Directory: s.Directory, Self: self, Last: s.Spec}
-	if len(p.Histories) != len(p.Ports) {
-		s.Directory.Histories = p.historiesFromSpec()
+	d := &s.Directory
+	if len(d.Stored) == len(d.Ports) {
 		return s, nil
 	}
-	for i, f := range p.Ports {
-		s.Directory.Histories[i] = p.convertHistory(f, old.Directory.Histories[i].Served)
+	p := Planner{Directory: *d, Self: self, Last: s.Spec}
+	d.Stored = make([]Stored, len(d.Ports))
+	for i, f := range d.Ports {
+		h := p.historyFromSpec(f)
+		if len(old.Directory.Histories) == len(d.Ports) {
+			h = old.Directory.Histories[i]
+		}
+		d.Stored[i], d.Ports[i].PortPin = Stored{Added: h.Added, PortPin: f.PortPin}, p.derivePin(f, h)
 	}
 	return s, nil
 }
 
-// convertHistory returns the history of f under today's rules. It does not change a history that this release wrote.
-func (p Planner) convertHistory(f ipam.PortForward, served []ipam.PortTarget) History {
-	h := p.HistoryOf(f.ListenPort)
-	for _, former := range served {
-		if p.leavesForNamesake(f, former, h.Present) {
-			h.Former = former
-		}
+// derivePin returns the pin for a port of an earlier release: the target to which it leads, or else its pin, or else its
+// last target.
+func (p Planner) derivePin(f ipam.PortForward, h history) ipam.PortPin {
+	to, pin := p.lastDestination(f), h.Present
+	if h.Container.Owner != "" {
+		pin.Namespace = NamespaceOf(h.Container.Owner)
 	}
-	// A pin of level 7 could name only a node, and admitted some containers that are namesakes today.
-	namesOnlyNode := h.Pin.Node != "" && h.Pin == ipam.PortTarget{Node: h.Pin.Node}
-	leadsToNamesake := h.Pin.Node != "" && p.lastDestination(f).Addr.IsValid() && !p.admits(f, h.Present)
-	if namesOnlyNode || leadsToNamesake {
-		h.Pin = h.Present
+	pinned := cmp.Or(h.Pin, f.Pin)
+	namesTarget := pinned.Name != "" || pinned.Service != ""
+	if !to.Addr.IsValid() && namesTarget && !pinned.IsSame(pin) {
+		pin = pinned
 	}
-	return h
+	hidesClients := pin.External || to.Delivery.Masquerade
+	return ipam.PortPin{Pin: pin, Masquerade: hidesClients && NeedsMasquerade(f)}
 }
 
-// historiesFromSpec derives the ports' present targets from the Spec of a release that kept no histories. A listener's
-// Spec names only the node of a remote container, so the result is a guess until that node has reported.
-func (p Planner) historiesFromSpec() (all []History) {
-	for _, f := range p.Ports {
-		to, running := p.lastDestination(f), p.named(f)
-		isUsed := func(c Container) bool {
-			if c.Node != p.Self {
-				return to.Addr.IsValid() && p.ByID(c.Node).Transit == to.Addr
-			}
-			return slices.Contains(c.Leases, to.Addr) || slices.Contains(c.Leases, to.Delivery.Lease)
+// historyFromSpec finds a port's present target in the Spec of a release that kept no histories. A listener's Spec names
+// only the node of a remote container, so the result is a guess until that node has reported.
+func (p Planner) historyFromSpec(f ipam.PortForward) history {
+	to := p.lastDestination(f)
+	for _, c := range p.named(f) {
+		isUsed := slices.Contains(c.Leases, to.Addr) || slices.Contains(c.Leases, to.Delivery.Lease)
+		if c.Node != p.Self {
+			isUsed = to.Addr.IsValid() && p.ByID(c.Node).Transit == to.Addr
 		}
-		h := History{Port: f.ListenPort}
-		if i := slices.IndexFunc(running, isUsed); i >= 0 {
-			h.Present, h.Container = running[i].Target, keyOf(running[i].Host)
+		if isUsed {
+			return history{Present: c.Target}
 		}
-		all = append(all, h)
 	}
-	return all
+	return history{}
 }

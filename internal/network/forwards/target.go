@@ -1,10 +1,10 @@
 package forwards
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/project"
@@ -13,106 +13,63 @@ import (
 
 // TargetOf returns the target to which a host belongs.
 func (d Directory) TargetOf(h zone.Host) ipam.PortTarget {
-	m := d.ByID(h.Node)
-	t := ipam.PortTarget{Node: m.Name, Project: h.Project, Connected: h.Connected}
+	t := ipam.PortTarget{Node: d.ByID(h.Node).Name, Project: h.Project, Namespace: NamespaceOf(h.Owner)}
+	t.External = t.Namespace == external.Namespace
 	if len(h.Services) > 0 {
-		t.Service = h.Services[0]
 		// Without a project, a service comes from the label, or is the own name of a container with a readiness probe.
-		mayBeOnlyProbe := h.Port != 0 && t.Service == h.Name
+		// An agent of level 8 omits the label's mark for such a container.
+		mayBeOnlyProbe := h.Port != 0 && h.Services[0] == h.Name
 		t.ByLabel = h.ServiceByLabel || h.Project == "" && !mayBeOnlyProbe
+		if t.ByLabel || t.Project != "" {
+			t.Service = h.Services[0]
+		}
 	}
 	if t.Project == "" || t.Service == "" {
 		t.Name = h.Name
 	}
-	t.External = strings.HasPrefix(h.Owner, external.Namespace+"/")
-	if m.Level < zone.MarksLevel { // An older node does not say which networks are connected, so assume that they are.
-		t.Connected = t.Connected || h.IsDocker() && !slices.Contains(d.Managed, h.Network)
-	}
 	return t
 }
 
-// identify converts a target for the rules of package project.
-func (d Directory) identify(t ipam.PortTarget) project.Target {
-	m := d.ByName(t.Node)
-	id := project.Identity{Node: cmp.Or(m.ID, ipam.NodeID("removed "+t.Node)), Project: t.Project, Service: t.Service}
-	if t.ByLabel {
-		id.ServiceLabel = t.Service
-	} else {
-		id.MayHaveLabel = m.ID != "" && m.Level < zone.MarksLevel
+// NamespaceOf returns the PortTarget.Namespace for an owner of the form NAMESPACE/ID. Docker's namespace counts as the
+// default one, because a service may run on both engines.
+func NamespaceOf(owner string) string {
+	namespace, _, hasNamespace := strings.Cut(owner, "/")
+	if !hasNamespace || namespace == "" || dockerstate.PlainNamespace(namespace) == dockerstate.Namespace {
+		return ipam.DefaultNamespace
 	}
-	return project.Target{Identity: id, Connected: t.Connected, External: t.External, Name: t.Name}
+	return namespace
 }
 
-// AreNamesakes reports whether two targets that have the name which f follows are unrelated.
-func (d Directory) AreNamesakes(f ipam.PortForward, a, b ipam.PortTarget) bool {
-	return d.Splits.AreNamesakes(f.Target, d.identify(a), d.identify(b))
-}
-
-// areInterchangeable reports whether two targets that have the name which f follows are one target, or its replicas.
-func (d Directory) areInterchangeable(f ipam.PortForward, a, b ipam.PortTarget) bool {
-	return a.IsSame(b) || d.Splits.AreInterchangeable(f.Target, d.identify(a), d.identify(b))
-}
-
-// PinOf returns the target to which f is pinned, or the zero value. It includes a pin that only this node knows.
-func (d Directory) PinOf(f ipam.PortForward) ipam.PortTarget {
-	return cmp.Or(d.HistoryOf(f.ListenPort).Pin, f.Pin)
-}
-
-// IsUndecided reports whether this node listens at f, and has found namesakes before it knew the port's target.
-func (d Directory) IsUndecided(f ipam.PortForward) bool { return d.HistoryOf(f.ListenPort).Undecided }
-
-// admits reports whether f may lead to a target that has the name which f follows.
-func (d Directory) admits(f ipam.PortForward, t ipam.PortTarget) bool {
-	switch pin := d.PinOf(f); {
-	case pin.Node == "":
-		return !d.IsUndecided(f)
-	case f.PinChosen:
-		return d.areInterchangeable(f, pin, t)
-	default:
-		return d.Splits.MayReplace(f.Target, d.identify(pin), d.identify(t))
+// admits reports whether a host is the target of f's pin, or one of that target's replicas.
+func (d Directory) admits(f ipam.PortForward, h zone.Host) bool {
+	pin, t := f.Pin, d.TargetOf(h)
+	switch {
+	case pin.Node == "" || f.PinVoid || !hasName(h, f):
+		return false
+	case pin.ByLabel:
+		return pin.SharesLabel(t)
+	case pin.Name != "":
+		return pin.IsSame(t)
 	}
+	// The label stellar.io/service replaces the compose service in a host, which keeps that service among its names.
+	if t.ByLabel && h.IsCalled(pin.Service) {
+		t.Service = pin.Service
+	}
+	if t.Node == pin.Node {
+		return pin.IsSame(t)
+	}
+	pinned := project.Identity{Node: d.ByName(pin.Node).ID, Project: pin.Project}
+	return t.Service == pin.Service && d.Splits.InOneProject(pinned, project.Identity{Node: h.Node, Project: t.Project})
 }
 
 // PortsTo returns the ports that may lead to a container or an external service, whether it runs or not. It reads the
-// host's network, node, namespace, names, project and marks.
-func (d Directory) PortsTo(h zone.Host) (ports []ipam.PortForward) {
-	for _, f := range d.Ports {
-		if isTarget(h, f) && d.admits(f, d.TargetOf(h)) {
-			ports = append(ports, f)
-		}
-	}
-	return ports
+// host's network, node, owner, names, project and marks.
+func (d Directory) PortsTo(h zone.Host) []ipam.PortForward {
+	return slices.DeleteFunc(slices.Clone(d.Ports), func(f ipam.PortForward) bool { return !d.admits(f, h) })
 }
 
-// findNamesakes returns two of the containers that are namesakes of each other. found is false if there are none.
-func (d Directory) findNamesakes(f ipam.PortForward, all []Container) (pair [2]containerKey, found bool) {
-	seen := map[ipam.PortTarget]bool{}
-	var keys []containerKey
-	var targets []project.Target
-	for _, c := range all {
-		if seen[c.Target] {
-			continue
-		}
-		target := d.identify(c.Target)
-		isNamesake := func(other project.Target) bool { return d.Splits.AreNamesakes(f.Target, other, target) }
-		if i := slices.IndexFunc(targets, isNamesake); i >= 0 {
-			return [2]containerKey{keys[i], keyOf(c.Host)}, true
-		}
-		seen[c.Target], keys, targets = true, append(keys, keyOf(c.Host)), append(targets, target)
-	}
-	return pair, false
-}
-
-func findContainer(all []Container, key containerKey) (Container, bool) {
-	if i := slices.IndexFunc(all, func(c Container) bool { return keyOf(c.Host) == key }); i >= 0 {
-		return all[i], true
-	}
-	return Container{}, false
-}
-
-func findTarget(all []Container, t ipam.PortTarget) (Container, bool) {
-	if i := slices.IndexFunc(all, func(c Container) bool { return t.IsSame(c.Target) }); i >= 0 {
-		return all[i], true
-	}
-	return Container{}, false
+// NeedsMasquerade reports whether f must stay closed if its target would see a private address in place of each client's.
+// The clients of a private or a loopback port have private addresses anyway.
+func NeedsMasquerade(f ipam.PortForward) bool {
+	return !f.Masquerade && !f.Private && !f.Address.IsLoopback()
 }

@@ -62,13 +62,10 @@ func (b *Backend) ConnectDocker(ctx context.Context, call api.DockerConnection) 
 		return none, err
 	}
 	c := connector{Backend: b, parts: p, call: call, candidates: candidates}
-	if call.ForCompose {
-		err = c.planForCompose(ctx)
-	} else {
-		err = c.makePlan(ctx)
-	}
-	if err != nil {
-		return none, err
+	if !call.ForCompose { // Compose plans the project and its networks itself.
+		if err := c.makePlan(ctx); err != nil {
+			return none, err
+		}
 	}
 	if call.DryRun {
 		err = b.CheckProjects(ctx, c.plan.projects)
@@ -87,7 +84,6 @@ func (b *Backend) ConnectDocker(ctx context.Context, call api.DockerConnection) 
 			result.Notices = append(result.Notices, notice)
 		}
 		outcome := api.DockerConnectionOutcome{DockerNetwork: candidate.DockerNetwork, Changed: candidate.Changed, Created: candidate.Create}
-		outcome.GainedPorts = c.gainedPorts[candidate.Network]
 		if candidate.Create {
 			outcome.Missing = call.DryRun
 		}
@@ -140,8 +136,6 @@ type connector struct {
 	projects   []string // the compose projects that the call affects
 	plan       connectPlan
 	undoSteps  []func(context.Context) error
-
-	gainedPorts map[string][]api.PortForward // the forwarded ports that the connection gives a new target, by network
 }
 
 func (c *connector) makePlan(ctx context.Context) error {
@@ -160,34 +154,7 @@ func (c *connector) makePlan(ctx context.Context) error {
 	}
 	c.projects = r.affectedProjects()
 	c.parts.View(func(s *ipam.State) { c.plan.notices = append(c.plan.notices, namesakeNotices(s, c.ID, r, c.plan)...) })
-	c.predictGainedPorts(r)
 	return nil
-}
-
-// planForCompose only predicts the ports that will lead to the networks' present containers. The caller plans the
-// project and its networks itself.
-func (c *connector) planForCompose(ctx context.Context) error {
-	var hasPorts bool
-	c.parts.View(func(s *ipam.State) { hasPorts = len(s.PortForwards()) > 0 })
-	if !hasPorts || !c.call.DryRun {
-		return nil
-	}
-	containers, err := c.Docker.AffectedContainers(ctx, c.call, c.candidates)
-	if err != nil {
-		return err
-	}
-	c.predictGainedPorts(connectRequest{candidates: c.candidates, containers: containers})
-	return nil
-}
-
-func (c *connector) predictGainedPorts(r connectRequest) {
-	if c.parts.GainedPorts == nil {
-		return
-	}
-	c.gainedPorts = map[string][]api.PortForward{}
-	for _, candidate := range c.candidates {
-		c.gainedPorts[candidate.Network] = c.parts.GainedPorts(plannedContainers(r, c.plan, candidate.Network))
-	}
 }
 
 // applyOrUndo carries out the plan. After a failure it reverses the completed steps, even if the caller is gone.

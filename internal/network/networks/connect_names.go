@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
@@ -44,20 +43,6 @@ func namesakeNotices(s *ipam.State, self ipam.NodeID, r connectRequest, plan con
 		}
 	}
 	return notices
-}
-
-// plannedContainers describes the containers that a connection adds to a network.
-func plannedContainers(r connectRequest, plan connectPlan, network string) (planned []api.PlannedContainer) {
-	joined := project.JoinedBy(plan.placements)
-	for _, c := range r.containers {
-		if slices.Contains(c.Networks, network) {
-			planned = append(planned, api.PlannedContainer{
-				Network: network, Project: c.Project, Service: c.Service, ServiceLabel: c.ServiceLabel,
-				Names: append([]string{c.Name}, c.Names[network]...), Connected: true, Split: slices.Contains(joined, c.Project),
-			})
-		}
-	}
-	return planned
 }
 
 func identityOf(node ipam.NodeID, c dockernet.Container) project.Identity {

@@ -20,7 +20,6 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/service"
-	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/netsetup"
 )
 
@@ -112,7 +111,7 @@ func (b *Backend) collect(ctx context.Context) api.StatusReport {
 	if r.IPv6Prefix = p.Networks.IPv6(); r.IPv6Prefix.IsValid() {
 		checkIPv6(r.IPv6Prefix, p.Net.IPv6(), p.Routes.Status(), add)
 	}
-	r.Checks = slices.Concat(r.Checks, p.Ways.UpgradeChecks(), p.Networks.Checks(), b.HostNames(), b.Docker(), b.Discovery(), p.External.Checks(), portadmin.Checks(p))
+	r.Checks = slices.Concat(r.Checks, p.Ways.UpgradeChecks(), p.Networks.Checks(), b.HostNames(), b.Docker(), b.Discovery(), p.External.Checks())
 	if b.Config.DNS.Enabled {
 		r.DNSAddress = p.Gateway()
 	}

@@ -42,7 +42,6 @@ func (b *Backend) AddExternalService(ctx context.Context, spec api.ExternalServi
 	p.View(func(state *ipam.State) { change.Warnings = b.namesakeWarnings(state, s) })
 	if spec.DryRun {
 		change.ExternalService = complete(p, b.Name, s.Settings())
-		change.ForwardedPorts = portadmin.Gained(p, []zone.Host{hostOf(b.ID, s.Name, s.Network)})
 		return change, p.External.Admit(s)
 	}
 	if err := p.External.Add(ctx, s); err != nil {

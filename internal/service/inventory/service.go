@@ -8,16 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/cluster/membership"
-	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/externaladmin"
-	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 )
 
@@ -133,23 +130,6 @@ func copyOf(c Container, saved record.File, placements []api.Placement) api.Serv
 		return api.CopyReplica
 	}
 	return ""
-}
-
-// forwardedTo returns the forwarded ports that may lead to a container of the given node.
-func forwardedTo(c Container, node ipam.NodeID, d forwards.Directory) (ports []api.PortForward) {
-	if c.Stray {
-		return nil
-	}
-	h := portadmin.HostOf(api.PlannedContainer{
-		Project: c.Project, Service: c.Service, ServiceLabel: c.Labels[labels.Service], Names: append([]string{c.Name}, c.Aliases...),
-	})
-	h.Node, h.Owner = node, c.Namespace+"/"+c.ID
-	for _, h.Network = range c.Networks {
-		for _, f := range d.PortsTo(h) {
-			ports = append(ports, portadmin.Describe(f))
-		}
-	}
-	return ports
 }
 
 // withoutContainer returns a placeholder for each service that p.Node should run but did not report.

@@ -27,9 +27,18 @@ func parseAllowFrom(typed ipam.AllowFrom) (ipam.AllowFrom, error) {
 	return list, nil
 }
 
-// refuseOlderMembers returns an error if a member lacks the level that a flag needs. Unlike Raft's own check, it also
-// covers a dry run, and a member that has been silent for long, whose kernel may still forward the port.
-func refuseOlderMembers(s *ipam.State, level int, flag string) error {
+// refuseOlderMembers returns an error if a member cannot obey an addition with the given value of --allow-from. Unlike
+// Raft's own check, it also covers a dry run, and a member that has been silent for long, whose kernel may still forward
+// the port.
+func refuseOlderMembers(s *ipam.State, add addition, list ipam.AllowFrom) error {
+	var level int
+	var change string
+	switch {
+	case add.writesPin:
+		level, change = ipam.PortTargetLevel, "a new target"
+	case list != "" && list != ipam.AllowAny:
+		level, change = ipam.PortAllowFromLevel, "--allow-from"
+	}
 	var older []string
 	for n := range s.Nodes() {
 		forwardsPorts := !n.Removed && n.Role != ipam.RoleRouter
@@ -40,7 +49,7 @@ func refuseOlderMembers(s *ipam.State, level int, flag string) error {
 	if len(older) == 0 {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "a member is too old for %s of a port: %s", flag, strings.Join(older, ", ")).
+	return api.Errorf(api.CodeConflict, "a member is too old for %s of a port: %s", change, strings.Join(older, ", ")).
 		WithHint("upgrade Stellar on that node; if the node is permanently gone: `stellar node rm NAME --force --dead`")
 }
 
@@ -99,11 +108,14 @@ func takenHint(other api.PortForward, given ipam.AllowFrom) string {
 	return fmt.Sprintf("choose another port, or first `%s`; that deletes its allow-list, so then add it with --allow-from %s", removal, other.AllowFrom)
 }
 
-// AddCommand returns the `port add` that creates f with its allow-list.
+// AddCommand returns the `port add` that creates f with its allow-list and its consent to masquerade.
 func AddCommand(f api.PortForward) string {
 	command := fmt.Sprintf("stellar port add %s %s --network %s --node %s", f.Listen(), f.Destination(), f.Network, f.Node)
 	if f.AllowFrom != "" {
 		command += " --allow-from " + string(f.AllowFrom)
+	}
+	if f.Masquerade {
+		command += " --masquerade"
 	}
 	return command
 }
@@ -141,7 +153,7 @@ func reopenCommand(f ipam.PortForward, client netip.Addr) string {
 	}
 	open.AllowFrom = withClient(open.AllowFrom, client)
 	command := forwards.RemovalCommand(f) + " && " + AddCommand(Describe(open))
-	if f.Pin.Node != "" { // The new port would otherwise choose among the namesakes again.
+	if f.Pin.Node != "" { // The new port must have the same target.
 		command += pinFlag(forwards.QualifiedSelector(f.Pin))
 	}
 	return command

@@ -26,7 +26,6 @@ import (
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/externalcheck"
-	"stellar.io/stellar/ipam"
 )
 
 // probeTimeout lets a probe repeat its SYN once.
@@ -50,15 +49,12 @@ func (b *Backend) inspectLocally(ctx context.Context, p *service.Parts, q api.Po
 		rules, _ := b.Firewall(ctx) // `stellar check` names the rules that cannot be read
 		return rules
 	})
-	var server string
-	p.View(func(s *ipam.State) { server = serverFor(s, b.Name) })
 	var tasks sync.WaitGroup
 	for i, r := range all {
 		tasks.Go(func() {
 			listens, hasContainer := r.Node == b.Name, r.Machine.ID == b.ID
-			r.Pin = d.PinOf(r.PortForward)
-			if listens && r.Problem.Code != "" && !r.Standby {
-				r.Problem = withOtherTargets(d, r, surroundingsOf(p, r.PortForward))
+			if r.Problem.Code != "" {
+				r.Problem = b.withFix(ctx, p, r)
 			}
 			in := inspection{Parts: p, route: r, listener: d.ByName(r.Node), query: q, node: b.Name, firewall: rules}
 			found, severity := in.run(ctx, listens, hasContainer)
@@ -67,17 +63,22 @@ func (b *Backend) inspectLocally(ctx context.Context, p *service.Parts, q api.Po
 			if found.Code != "" {
 				out[i].Problem.Severity = severity
 			}
-			out[i].FormerTarget = d.HistoryOf(r.ListenPort).Former
-			if r.Machine.ID == "" {
-				out[i].FormerTarget = d.HistoryOf(r.ListenPort).Present
-			}
-			if listens {
-				out[i] = withWarning(out[i], returnFinding(d, r.PortForward, server))
-			}
 		})
 	}
 	tasks.Wait()
 	return out
+}
+
+// withFix returns the problem of a route with the commands that open a closed port.
+func (b *Backend) withFix(ctx context.Context, p *service.Parts, r forwards.Route) (found cause.Finding) {
+	start := ""
+	if r.Machine.ID == "" && r.Pin.Node == b.Name && !r.Pin.External {
+		ctx, cancel := context.WithTimeout(ctx, askTimeout/2)
+		defer cancel()
+		start = b.StartCommand(ctx, r.Pin)
+	}
+	readCluster(p, func(c cluster) { found = c.withFix(r, start) })
+	return found
 }
 
 // run performs the checks that apply to this node, in the order of the packet's path, and returns the first problem.

@@ -67,12 +67,15 @@ func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.Po
 	for i, f := range ports {
 		tasks.Go(func() {
 			out[i] = reportOf(f.Node, Describe(f))
-			out[i].Pin = cmp.Or(out[i].Pin, f.Pin) // An older listener sets only PinnedTo.
 			l := out[i]
 			targetIsRemote := l.TargetNode != "" && l.TargetNode != l.Node
 			noCauseFound := l.Problem == nil || l.Problem.Code == cause.PortSilent
-			if targetIsRemote && noCauseFound {
+			lacksTarget := l.TargetNode == "" && l.Problem != nil && l.Problem.Code == cause.PortForward
+			switch {
+			case targetIsRemote && noCauseFound:
 				out[i] = merge(l, reportOf(l.TargetNode, l))
+			case lacksTarget && l.Pin.Node != "" && l.Pin.Node != l.Node:
+				out[i] = mergeClosed(l, reportOf(l.Pin.Node, l))
 			}
 		})
 	}
@@ -84,9 +87,20 @@ func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.Po
 // node, which can better explain a failed probe.
 func merge(listener, target api.PortForward) api.PortForward {
 	listener.Container, listener.Address = target.Container, target.Address
+	listener.HidesClients = listener.HidesClients || target.HidesClients
 	explains := target.Problem != nil && (target.Problem.Severity == api.SeverityError || target.Problem.Code == cause.PortDropped)
 	if listener.Problem == nil || explains {
 		listener.Problem = target.Problem
+	}
+	return listener
+}
+
+// mergeClosed combines the reports on a port whose target does not run. It prefers the fix of the node on which the
+// target last ran, because that node knows the stopped containers.
+func mergeClosed(listener, target api.PortForward) api.PortForward {
+	agrees := target.TargetNode == "" && target.Pin.IsSame(listener.Pin)
+	if agrees && target.Problem != nil && target.Problem.Code == cause.PortForward {
+		listener.Problem.Mend = target.Problem.Mend
 	}
 	return listener
 }
@@ -117,19 +131,15 @@ func (b *Backend) ask(ctx context.Context, p *service.Parts, name string, q api.
 // describe converts a route to its API type, leaving Problem unset.
 func describe(r forwards.Route) api.PortForward {
 	ports := forwards.Range(r.PortForward)
-	return withPin(api.PortForward{
+	f := api.PortForward{
 		Node: r.Node, Network: r.Network, Target: r.PortForward.Target, TargetNode: r.Machine.Name, Container: r.Container.Owner, Address: r.Container.Addr, Path: string(r.Path),
-		AllowFrom: r.AllowFrom,
+		AllowFrom: r.AllowFrom, Masquerade: r.Masquerade, HidesClients: r.HidesClients,
 		PublishedPort: api.PublishedPort{
 			Protocol: ports.ProtocolName(), HostAddress: ports.Host, HostPort: int(ports.HostPort), ContainerPort: int(ports.Container), Count: ports.Count, Reach: ports.Reach(),
 		},
-	}, r.Pin)
-}
-
-// withPin sets the fields of f that describe its pin. It ignores the zero pin.
-func withPin(f api.PortForward, pin ipam.PortTarget) api.PortForward {
-	if pin.Node != "" {
-		f.Pin, f.PinnedTo = pin, pin.String()
+	}
+	if r.Pin.Node != "" && !r.PinVoid {
+		f.Pin, f.PinnedTo = r.Pin, r.Pin.String()
 	}
 	return f
 }
@@ -139,19 +149,11 @@ func Describe(stored ipam.PortForward) api.PortForward {
 	return describe(forwards.Route{PortForward: stored})
 }
 
-// Planned is the inverse of Describe for a port that is being added. If the port is stored already, Planned returns the
-// stored port, and exists is true. The pin of f replaces the stored pin, because the command may move it.
-func Planned(s *ipam.State, f api.PortForward) (planned ipam.PortForward, exists bool) {
-	planned, _ = parseForward(f.Node, f.Listen(), f.Destination()) // A malformed port matches no stored port.
-	planned.Network, planned.Target = f.Network, f.Target
-	stored := s.PortForwards()
-	if i := slices.IndexFunc(stored, planned.SameTarget); i >= 0 {
-		planned, exists = stored[i], true
-	}
-	if f.Pin.Node != "" && f.Pin != planned.Pin {
-		planned.Pin, planned.PinChosen = f.Pin, true
-	}
-	return planned, exists
+// Planned is the inverse of Describe for a port that is being added.
+func Planned(f api.PortForward) ipam.PortForward {
+	planned, _ := parseForward(f.Node, f.Listen(), f.Destination()) // The target does not depend on a malformed port.
+	planned.Network, planned.Target, planned.Pin = f.Network, f.Target, f.Pin
+	return planned
 }
 
 // Is reports whether f and stored describe the same forwarded port.

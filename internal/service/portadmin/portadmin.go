@@ -20,10 +20,9 @@ import (
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/hostaddr"
-	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
@@ -33,9 +32,6 @@ import (
 // A new port is probed every settleInterval until it answers or settleTime has passed.
 const settleTime, settleInterval = 1500 * time.Millisecond, 100 * time.Millisecond
 
-// portForwardLevel is the ipam.Level that introduced forwarded ports.
-const portForwardLevel = 4
-
 // Backend implements server.Ports. ID and Name identify the local node.
 type Backend struct {
 	ID    ipam.NodeID
@@ -43,6 +39,8 @@ type Backend struct {
 	Parts service.Ready
 	// Firewall reads the host's packet filters. After an error it returns the rules that it could read.
 	Firewall func(context.Context) (firewall.Ruleset, error)
+	// StartCommand returns the command that starts a stopped container of a target on this node, or "" if there is none.
+	StartCommand func(context.Context, ipam.PortTarget) string
 }
 
 // AddPortForward implements server.Ports. The listening node checks that the port is free, but this node proposes the
@@ -64,44 +62,71 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	}
 	f.AllowFrom = s.AllowFrom
 	s.Network, s.Pin = strings.ToLower(strings.TrimSpace(s.Network)), strings.TrimSpace(s.Pin)
-	if s.Pin != "" {
-		if err := preparePin(ctx, p); err != nil {
-			return api.PortForward{}, err
-		}
-	}
-	var exists bool
-	p.Read(func(v replica.View) { f, exists, err = accept(v, f, s.Network, s.Pin) })
-	if restricts := s.AllowFrom != "" && s.AllowFrom != ipam.AllowAny; err == nil && restricts {
-		p.View(func(state *ipam.State) { err = refuseOlderMembers(state, ipam.PortAllowFromLevel, "--allow-from") })
-	}
-	f.AllowFrom = resultingList(f.AllowFrom, s.AllowFrom)
-	// A forwarded request is another node's dry run for a port that is to listen here; see checkListener.
-	if _, forwarded := server.Forwarded(ctx); err == nil && !forwarded {
-		p.View(func(state *ipam.State) { err = refuseRole(state, b.Name) })
-	}
-	if err == nil && !exists {
-		err = b.checkListener(ctx, p, f, s)
-	}
+	add, err := b.plan(ctx, p, f, s)
 	if err != nil {
-		return Describe(f), err
+		return api.PortForward{}, err
 	}
 	if s.DryRun {
-		return b.withWarnings(p, f, Describe(f), exists), nil
+		return withWiderWarning(p, add.PortForward, add.describe()), nil
 	}
-	add := ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort, AllowFrom: s.AllowFrom}
-	if s.Pin != "" {
-		err = p.Propose(ctx, ipam.AddPinnedPortForward{Add: add, Pin: f.Pin})
+	command := ipam.AddPortForward{ListenPort: add.ListenPort, Network: add.Network, Target: add.Target, TargetPort: add.TargetPort, AllowFrom: s.AllowFrom}
+	if add.writesPin {
+		err = p.Propose(ctx, ipam.AddPinnedPortForward{Add: command, Pin: add.Pin, Masquerade: add.Masquerade})
 	} else {
-		err = proposeAdd(ctx, p, add)
+		err = proposeAdd(ctx, p, command)
 	}
 	if err != nil {
 		return api.PortForward{}, err
 	}
-	out := b.awaitAnswer(ctx, p, f)
-	if exists && s.AllowFrom != "" {
+	out := b.awaitAnswer(ctx, p, add.PortForward)
+	if add.exists && s.AllowFrom != "" {
 		noteUnconfirmedList(out)
 	}
-	return b.withWarnings(p, f, out, exists), nil
+	return withWiderWarning(p, add.PortForward, out), nil
+}
+
+// plan works out what a `port add` changes, and checks that the change is possible. A request of another node is a dry
+// run, which asks only for the checks of the listener or of the target's node; see checkListener and confirmTarget.
+func (b *Backend) plan(ctx context.Context, p *service.Parts, f ipam.PortForward, s api.PortForwardSpec) (add addition, err error) {
+	_, forwarded := server.Forwarded(ctx)
+	// An outdated replica could hide a namesake. Unlike a failed proposal, this error proves that nothing has changed.
+	if !forwarded && (!s.DryRun || s.Pin != "") {
+		if err := membership.Outcome(p.Store.LinearizableRead(ctx)); err != nil {
+			return add, err
+		}
+	}
+	readCluster(p, func(c cluster) {
+		add, err = c.accept(f, s)
+		if err == nil {
+			err = refuseOlderMembers(c.state, add, s.AllowFrom)
+		}
+		if err == nil && !forwarded {
+			err = refuseRole(c.state, b.Name)
+		}
+	})
+	add.AllowFrom = resultingList(add.AllowFrom, s.AllowFrom)
+	if err == nil && !add.exists && (!forwarded || add.Node == b.Name) {
+		err = b.checkListener(ctx, p, add.PortForward, s)
+	}
+	if err != nil {
+		return add, err
+	}
+	if add.container.Node == b.ID {
+		add.hidesClients = p.Forwards.HidesClients(add.container, add.Protocol)
+	} else if add.container.Node != "" && !forwarded {
+		add = confirmTarget(ctx, p, add, s)
+	}
+	if forwarded {
+		return add, nil
+	}
+	return add, refuseHiddenClients(add)
+}
+
+// withWiderWarning warns if the same port admits more clients for the other protocol. status describes the port f.
+func withWiderWarning(p *service.Parts, f ipam.PortForward, status api.PortForward) api.PortForward {
+	var all []ipam.PortForward
+	p.View(func(s *ipam.State) { all = s.PortForwards() })
+	return withWarning(status, widerFinding(all, f))
 }
 
 // refuseRole returns an error if the named node may not add or remove ports. The leader would refuse too, but only
@@ -118,11 +143,6 @@ func (b *Backend) awaitAnswer(ctx context.Context, p *service.Parts, f ipam.Port
 	query := api.PortForwardQuery{Probe: true, Index: indexOf(p)}
 	for deadline := time.Now().Add(settleTime); ; {
 		out := b.inspect(ctx, p, []ipam.PortForward{f}, query)[0]
-		if out.Problem != nil && out.Problem.Code == cause.PortForward && out.TargetNode == "" && out.PinnedTo == "" { // no container has the name
-			p.View(func(s *ipam.State) {
-				out.Problem.Mend = input.Suggest(f.Target, targetNames(feeder.HostsOf(s)), out.Problem.Mend)
-			})
-		}
 		isSilent := out.Problem != nil && out.Problem.Code == cause.PortSilent
 		if !isSilent || time.Now().After(deadline) || !chans.Sleep(ctx, settleInterval) {
 			return out
@@ -133,60 +153,6 @@ func (b *Backend) awaitAnswer(ctx context.Context, p *service.Parts, f ipam.Port
 func indexOf(p *service.Parts) (index uint64) {
 	p.View(func(s *ipam.State) { index = s.Index() })
 	return index
-}
-
-// accept fills in a forwarded port's network, and validates the port against the replicated state. If the port is already
-// stored with the same target, accept returns the stored port, and exists is true. A selector, which is the value of
-// --pin, replaces the stored port's pin and network.
-func accept(v replica.View, f ipam.PortForward, network, selector string) (_ ipam.PortForward, exists bool, err error) {
-	d, hosts := forwards.DirectoryOf(v), feeder.HostsOf(v.State)
-	if d.ByName(f.Node).ID == "" {
-		return f, false, refuseUnknownNode(v.State, f.Node)
-	}
-	if selector != "" {
-		f, err = withChosenPin(v.State, d, hosts, f, network, selector)
-	} else {
-		f.Target, f.Network, err = findNetwork(v.State, hosts, f.Target, network)
-	}
-	if err != nil {
-		return f, false, err
-	}
-	i := slices.IndexFunc(d.Ports, func(o ipam.PortForward) bool { return o.Overlaps(f.ListenPort) })
-	if i < 0 {
-		d.Ports = append(d.Ports, f)
-		return f, false, refuseUnreachable(d, hosts, f)
-	}
-	stored, moved := d.Ports[i], d.Ports[i]
-	moved.Network, moved.Pin, moved.PinChosen = f.Network, f.Pin, f.PinChosen
-	switch {
-	case f.SameTarget(moved) && f.PinChosen:
-		d.Ports[i] = moved
-		return moved, true, refuseUnreachable(d, hosts, moved)
-	case f.SameTarget(stored):
-		return stored, true, nil
-	case f.SameTarget(moved):
-		return f, false, api.Errorf(api.CodeConflict, "port %s of node %s is forwarded to %s in network %s already", Describe(f).Listen(), f.Node, f.Target, stored.Network).
-			WithHint("to move it to network " + f.Network + ", add --pin with the node on which " + f.Target + " runs")
-	}
-	other := Describe(stored)
-	return f, false, api.Errorf(api.CodeConflict, "port %s of node %s is forwarded to %s already", other.Listen(), f.Node, other.Destination()).
-		WithHint(takenHint(other, f.AllowFrom))
-}
-
-// refuseUnreachable returns an error if f, which is one of the ports of d, cannot reach its target.
-func refuseUnreachable(d forwards.Directory, hosts []zone.Host, f ipam.PortForward) error {
-	d.SetHosts(hosts)
-	if len(d.Containers(f)) == 0 && slices.Contains(d.Internal, f.Network) {
-		return api.Errorf(api.CodeConflict, "network %s is internal, and no running container called %s is in another one", f.Network, f.Target).
-			WithHint("add the container to a network that is not internal, and start it")
-	}
-	_, all := forwards.Planner{Directory: d, Self: d.ByName(f.Node).ID}.Plan()
-	r := all[slices.IndexFunc(all, func(r forwards.Route) bool { return r.PortForward == f })]
-	waits := r.Machine.ID == "" || r.Standby // The port waits for its container to start, or for another listener to go away.
-	if r.Problem.Code != "" && !waits {
-		return api.Errorf(api.CodeConflict, "%s", r.Problem.Message).WithHint(r.Problem.Mend)
-	}
-	return nil
 }
 
 // findNetwork resolves a target to a name and a network. If no network is given, the name must be unambiguous or have
@@ -223,15 +189,11 @@ func findNetwork(s *ipam.State, hosts []zone.Host, typed, given string) (name, n
 	return "", "", refuseUnknownTarget(s, hosts, typed)
 }
 
-// checkListener verifies that the listening node owns f's address and that f's ports are free there. The listening
-// node then expects the port.
+// checkListener verifies that the listening node owns f's address and that f's ports are free there.
 func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.PortForward, s api.PortForwardSpec) error {
 	if f.Node != b.Name {
 		var listener ipam.Node
 		p.View(func(st *ipam.State) { listener, _ = st.NodeByName(f.Node) })
-		if listener.Version.Level() < portForwardLevel {
-			return nil // The node is too old for this RPC. The proposal will fail and name the node.
-		}
 		c, err := p.Relay(ctx, listener.ID, listener.Address)
 		s.DryRun = true
 		if err == nil {
@@ -247,7 +209,6 @@ func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.Po
 	if taken != "" {
 		return api.Errorf(api.CodeConflict, "%s", taken).WithHint("choose another port of the node")
 	}
-	p.Forwards.Expect(f.ListenPort)
 	return err
 }
 

@@ -1,17 +1,13 @@
 package portadmin
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
-	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
 )
 
@@ -63,34 +59,4 @@ func refuseUnknownNode(s *ipam.State, name string) error {
 // externalName returns the name of the external service that a lease's owner, written as NAMESPACE/ID, stands for.
 func externalName(owner string) (name string, isExternal bool) {
 	return strings.CutPrefix(owner, external.Namespace+"/")
-}
-
-// withWarnings sets the Warning of status, which describes the port f that is being added. existed says whether the port
-// was stored before the command.
-func (b *Backend) withWarnings(p *service.Parts, f ipam.PortForward, status api.PortForward, existed bool) api.PortForward {
-	var hosts []zone.Host
-	var all []ipam.PortForward
-	p.Read(func(v replica.View) {
-		d, port := p.Forwards.Preview(v, f, !existed)
-		for _, c := range d.Containers(port) {
-			hosts = append(hosts, c.Host)
-		}
-		all = v.PortForwards()
-	})
-	status = withExternalWarning(b.withNamesakes(p, status, f, existed), hosts)
-	return withWarning(status, widerFinding(all, f))
-}
-
-// withExternalWarning extends f.Warning if f leads to an external service, which does not see its clients' addresses.
-func withExternalWarning(f api.PortForward, hosts []zone.Host) api.PortForward {
-	isTarget := func(h zone.Host) bool {
-		_, isExternal := externalName(h.Owner)
-		return isExternal && h.Network == f.Network && h.IsCalled(f.Target)
-	}
-	if !slices.ContainsFunc(hosts, isTarget) {
-		return f
-	}
-	message := fmt.Sprintf("%s sees a local address in place of each client's, and so takes every visitor for a neighbour", f.Target)
-	fix := "in " + f.Target + ", switch off each setting that trusts local addresses; --allow-from limits the port's clients"
-	return withWarning(f, cause.Finding{Code: cause.Masquerade, Message: message, Mend: fix})
 }

@@ -57,6 +57,7 @@ func withRemoteTarget(port api.PublicPort, reports map[string]api.PublicView) (_
 		for _, target := range reports[node].Items {
 			if target.Node == port.Node && target.PublishedPort == port.PublishedPort {
 				port.TargetNode, port.External, port.Proxy = node, target.External, target.Proxy
+				port.HidesClients = port.HidesClients || target.HidesClients
 				port.Inactive = cmp.Or(port.Inactive, target.Inactive)
 				return port, true
 			}

@@ -36,7 +36,7 @@ func (b *Backend) PreviewPortForward(ctx context.Context, f api.PortForward) (ap
 		targets = slices.DeleteFunc(targets, func(t target) bool { return t.node.ID != b.ID })
 	}
 	if len(targets) == 0 {
-		gap := newGap(b.Name, cause.PortForward, "start the container first", "no running container is called %s, so its host names are unknown", f.Target)
+		gap := newGap(b.Name, cause.PortForward, "start the container first", "the target %s does not run, so its host names are unknown", f.Target)
 		return api.PublicView{Items: []api.PublicPort{port}, Gaps: []api.CheckFinding{gap}}, nil
 	}
 	reports := make([]api.PublicView, len(targets))
@@ -60,8 +60,10 @@ type target struct {
 
 // targetsOf returns one target for each node that runs a container to which f can lead.
 func targetsOf(v replica.View, keeper *forwards.Keeper, f api.PortForward) (targets []target) {
-	planned, exists := portadmin.Planned(v.State, f)
-	directory, planned := keeper.Preview(v, planned, !exists)
+	planned := portadmin.Planned(f)
+	directory, hosts := keeper.Preview(v)
+	directory.Ports = []ipam.PortForward{planned}
+	directory.SetHosts(hosts)
 	for _, c := range directory.Containers(planned) {
 		if !slices.ContainsFunc(targets, func(t target) bool { return t.node.ID == c.Node }) {
 			node, _ := v.Node(c.Node)

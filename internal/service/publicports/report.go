@@ -127,6 +127,10 @@ func (s *scan) forwardedPorts(h host) (ports []api.PublicPort) {
 			continue
 		}
 		if hasTarget {
+			port.HidesClients = route.HidesClients && f.Masquerade
+			if route.Problem.Code == cause.PortMasquerade {
+				port.Inactive = "it needs --masquerade"
+			}
 			port = s.withTarget(port, route.Container)
 		}
 		ports = append(ports, s.disclosed(port, listener)...)

@@ -155,7 +155,10 @@ func replicatedReport(s *ipam.State, node ipam.Node, gap api.CheckFinding) api.P
 }
 
 func forwardedPort(f api.PortForward) api.PublicPort {
-	return api.PublicPort{Node: f.Node, Kind: api.PublicForwarded, PublishedPort: f.PublishedPort, AllowFrom: f.AllowFrom, Target: f.Target, Network: f.Network}
+	return api.PublicPort{
+		Node: f.Node, Kind: api.PublicForwarded, PublishedPort: f.PublishedPort, AllowFrom: f.AllowFrom, Target: f.Target, Network: f.Network,
+		HidesClients: f.Masquerade && (f.HidesClients || f.Pin.External),
+	}
 }
 
 func newGap(node, code, fix, format string, args ...any) api.CheckFinding {

@@ -67,5 +67,6 @@ func (f Forward) restored(backup Forward) Forward {
 	if f.Open {
 		f.Clients, f.ByAlias = backup.Clients, backup.ByAlias
 	}
+	f.Void = f.Open && backup.Void
 	return f
 }

@@ -146,6 +146,8 @@ func (w *World) apply(e Event) {
 		fallthrough
 	case Rejoin:
 		w.Forward.Open = w.Forward.Open && w.Forward.Node != e.Node
+		w.Forward.Void = w.Forward.Void && w.Forward.Open
+		w.voidForward(e.Node)
 		fallthrough
 	case Replace: // The new machine inherits the forwarded port, but not the laptop (operations/nodes.md).
 		w.Laptop.Removed = w.Laptop.Removed || w.Laptop.Via == e.Node
@@ -162,7 +164,7 @@ func (w *World) apply(e Event) {
 	case ToggleIPv6:
 		w.IPv6 = !w.IPv6
 	case ToggleForward:
-		w.Forward.Open, w.Forward.ByAlias = !w.Forward.Open, false
+		w.Forward.Open, w.Forward.ByAlias, w.Forward.Void = !w.Forward.Open, false, false
 	case ToggleExit:
 		w.Exit.Set = !w.Exit.Set
 	case SetAllowList:

@@ -15,6 +15,7 @@ type Forward struct {
 	Open      bool
 	Clients   AllowList
 	ByAlias   bool // the port follows the container's Alias; see namesake.go
+	Void      bool // the container's node has been removed since the port was added
 }
 
 // forwardStream selects a separate random stream for the forwarded port and its events, so that they do not affect the
@@ -48,8 +49,23 @@ func (w *World) mayToggleForward() bool {
 	return w.Forward.Kind != "" && w.Fault.Kind == "" && (w.Forward.Open || w.mayForward())
 }
 
+// voidForward closes the port for good if a node that is being removed has its container. A restore does not undo that.
+func (w *World) voidForward(node int) {
+	if w.Forward.Kind == "" || w.Containers[w.Forward.Container].Node != node {
+		return
+	}
+	w.Forward.Void = w.Forward.Open
+	if w.Backup != nil {
+		backup := *w.Backup
+		backup.Forward.Void, w.Backup = backup.Forward.Open, &backup
+	}
+}
+
 // mayForward reports whether the port can lead to its container, if all machines are up.
 func (w *World) mayForward() bool {
+	if w.Forward.Void {
+		return false
+	}
 	f, c := w.Forward, w.Containers[w.Forward.Container]
 	if !w.Nodes[f.Node].Member || !w.Nodes[c.Node].Member || !slices.Contains(c.Networks, f.Network) || w.internal(Source{FromContainer, f.Container}) {
 		return false

@@ -43,13 +43,11 @@ const (
 	PortsPublicProcedure = "/stellar.v1.Ports/Public"
 	// PortsPreviewProcedure is the fully-qualified name of the Ports's Preview RPC.
 	PortsPreviewProcedure = "/stellar.v1.Ports/Preview"
-	// PortsGainedProcedure is the fully-qualified name of the Ports's Gained RPC.
-	PortsGainedProcedure = "/stellar.v1.Ports/Gained"
 )
 
 // PortsClient is a client for the stellar.v1.Ports service.
 type PortsClient interface {
-	// Add forwards a port. The same port and target again change only the allow-list and the pin.
+	// Add forwards a port. The same port and target again change only the allow-list, the pin and masquerade.
 	Add(context.Context, *v1.PortsAddRequest) (*v1.PortsAddResponse, error)
 	List(context.Context, *v1.PortsListRequest) (*v1.PortsListResponse, error)
 	// Remove closes a port, and ends its connections.
@@ -59,8 +57,6 @@ type PortsClient interface {
 	Public(context.Context, *v1.PortsPublicRequest) (*v1.PortsPublicResponse, error)
 	// Preview describes what a forwarded port would make public, and changes nothing.
 	Preview(context.Context, *v1.PortsPreviewRequest) (*v1.PortsPreviewResponse, error)
-	// Gained lists the forwarded ports that will newly lead to containers which this node is about to get.
-	Gained(context.Context, *v1.PortsGainedRequest) (*v1.PortsGainedResponse, error)
 }
 
 // NewPortsClient constructs a client for the stellar.v1.Ports service. By default, it uses the
@@ -104,12 +100,6 @@ func NewPortsClient(httpClient connect.HTTPClient, baseURL string, opts ...conne
 			connect.WithSchema(portsMethods.ByName("Preview")),
 			connect.WithClientOptions(opts...),
 		),
-		gained: connect.NewClient[v1.PortsGainedRequest, v1.PortsGainedResponse](
-			httpClient,
-			baseURL+PortsGainedProcedure,
-			connect.WithSchema(portsMethods.ByName("Gained")),
-			connect.WithClientOptions(opts...),
-		),
 	}
 }
 
@@ -120,7 +110,6 @@ type portsClient struct {
 	remove  *connect.Client[v1.PortsRemoveRequest, v1.PortsRemoveResponse]
 	public  *connect.Client[v1.PortsPublicRequest, v1.PortsPublicResponse]
 	preview *connect.Client[v1.PortsPreviewRequest, v1.PortsPreviewResponse]
-	gained  *connect.Client[v1.PortsGainedRequest, v1.PortsGainedResponse]
 }
 
 // Add calls stellar.v1.Ports.Add.
@@ -168,18 +157,9 @@ func (c *portsClient) Preview(ctx context.Context, req *v1.PortsPreviewRequest) 
 	return nil, err
 }
 
-// Gained calls stellar.v1.Ports.Gained.
-func (c *portsClient) Gained(ctx context.Context, req *v1.PortsGainedRequest) (*v1.PortsGainedResponse, error) {
-	response, err := c.gained.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
 // PortsHandler is an implementation of the stellar.v1.Ports service.
 type PortsHandler interface {
-	// Add forwards a port. The same port and target again change only the allow-list and the pin.
+	// Add forwards a port. The same port and target again change only the allow-list, the pin and masquerade.
 	Add(context.Context, *v1.PortsAddRequest) (*v1.PortsAddResponse, error)
 	List(context.Context, *v1.PortsListRequest) (*v1.PortsListResponse, error)
 	// Remove closes a port, and ends its connections.
@@ -189,8 +169,6 @@ type PortsHandler interface {
 	Public(context.Context, *v1.PortsPublicRequest) (*v1.PortsPublicResponse, error)
 	// Preview describes what a forwarded port would make public, and changes nothing.
 	Preview(context.Context, *v1.PortsPreviewRequest) (*v1.PortsPreviewResponse, error)
-	// Gained lists the forwarded ports that will newly lead to containers which this node is about to get.
-	Gained(context.Context, *v1.PortsGainedRequest) (*v1.PortsGainedResponse, error)
 }
 
 // NewPortsHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -230,12 +208,6 @@ func NewPortsHandler(svc PortsHandler, opts ...connect.HandlerOption) (string, h
 		connect.WithSchema(portsMethods.ByName("Preview")),
 		connect.WithHandlerOptions(opts...),
 	)
-	portsGainedHandler := connect.NewUnaryHandlerSimple(
-		PortsGainedProcedure,
-		svc.Gained,
-		connect.WithSchema(portsMethods.ByName("Gained")),
-		connect.WithHandlerOptions(opts...),
-	)
 	return "/stellar.v1.Ports/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case PortsAddProcedure:
@@ -248,8 +220,6 @@ func NewPortsHandler(svc PortsHandler, opts ...connect.HandlerOption) (string, h
 			portsPublicHandler.ServeHTTP(w, r)
 		case PortsPreviewProcedure:
 			portsPreviewHandler.ServeHTTP(w, r)
-		case PortsGainedProcedure:
-			portsGainedHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -277,8 +247,4 @@ func (UnimplementedPortsHandler) Public(context.Context, *v1.PortsPublicRequest)
 
 func (UnimplementedPortsHandler) Preview(context.Context, *v1.PortsPreviewRequest) (*v1.PortsPreviewResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Ports.Preview is not implemented"))
-}
-
-func (UnimplementedPortsHandler) Gained(context.Context, *v1.PortsGainedRequest) (*v1.PortsGainedResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Ports.Gained is not implemented"))
 }

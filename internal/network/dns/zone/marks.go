@@ -30,8 +30,7 @@ func (m Marks) AddTo(names ipam.LeaseNames) ipam.LeaseNames {
 	if m.Connected {
 		list = append(list, markConnected)
 	}
-	// A container without further names needs no record, because only the label can have given it a service.
-	if m.ServiceByLabel && names != (ipam.LeaseNames{}) {
+	if m.ServiceByLabel {
 		list = append(list, markServiceByLabel)
 	}
 	if len(list) == 0 {
