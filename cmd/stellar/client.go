@@ -59,6 +59,9 @@ func (c *clientAdd) run(ctx context.Context, cl *client.Client, args []string, s
 	if c.endpoint != "" && !hostPort(c.endpoint) {
 		return api.Errorf(api.CodeInvalid, "--endpoint %q is not HOST:PORT", c.endpoint)
 	}
+	if err := protectSecretOutput(stdout); err != nil {
+		return err
+	}
 	private, err := tunnel.NewKey()
 	if err != nil {
 		return err

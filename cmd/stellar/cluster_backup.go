@@ -63,13 +63,13 @@ func (a *app) clusterBackupCommand() *cobra.Command {
 }
 
 // checkBackupTarget returns an error if the backup would be written to a terminal, or would replace a special file such
-// as a device.
+// as a device. It makes a redirected standard output private.
 func checkBackupTarget(path string, stdout io.Writer) error {
 	if path == "-" {
 		if isTerminal(stdout) {
 			return api.Errorf(api.CodeInvalid, "standard output is a terminal").WithHint("give a file name, or pipe the output")
 		}
-		return nil
+		return protectSecretOutput(stdout)
 	}
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return api.Errorf(api.CodeInvalid, "%s is not a regular file", path).WithHint("give a file name, or - for standard output")

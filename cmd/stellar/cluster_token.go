@@ -41,6 +41,9 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 		if ttl <= 0 {
 			return api.Errorf(api.CodeInvalid, "invalid --ttl %s: must be positive", ttl)
 		}
+		if err := protectSecretOutput(stdout); err != nil {
+			return err
+		}
 		t, err := cl.CreateToken(ctx, api.TokenSpec{Role: role, TTL: ttl, Replace: replace})
 		if err != nil {
 			return err
