@@ -30,7 +30,38 @@ func (a *Agent) Attach(ctx context.Context, r Request) (Endpoint, error) {
 		return Endpoint{}, err
 	}
 	r.setContainer(&c)
-	return a.request(ctx, r, recordChanged, upOrBound(r.Ifname))
+	return a.request(ctx, r, recordChanged, a.attachedAsAsked(r))
+}
+
+// attachedAsAsked returns the condition that ends a manual request. An endpoint that was up before stays up if the
+// request cannot be met, so its state alone proves nothing.
+func (a *Agent) attachedAsAsked(r Request) func(Endpoint) (bool, error) {
+	return func(e Endpoint) (bool, error) {
+		refused := a.unmet(r, e)
+		if refused != nil {
+			return false, refused
+		}
+		return upOrBound(r.Ifname)(e)
+	}
+}
+
+// unmet returns why the endpoint e, which is up, lacks what r asks for. The ports may belong to another endpoint.
+func (a *Agent) unmet(r Request, e Endpoint) *labels.RejectError {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	c := a.containers[r.subject()]
+	if c == nil || !e.isUp() {
+		return nil
+	}
+	for _, rec := range c.current() {
+		if rec.shared.refused != nil && rec.owner == e.Owner {
+			return rec.shared.refused
+		}
+		if rec.shared.refusedPorts != nil && r.Publish != "" {
+			return rec.shared.refusedPorts
+		}
+	}
+	return nil
 }
 
 // Detach removes a container's endpoints and releases their addresses. The container stays
@@ -112,21 +143,15 @@ func (a *Agent) request(ctx context.Context, r Request, change func(*hint), done
 	return e, err
 }
 
-// keepOptions completes a manual request with the options that it omits, from the manual request that it replaces. A
-// request without any option keeps none, so that the labels and the defaults apply again.
+// keepOptions completes a manual request with the options that it omits, from the manual request that it replaces.
 func (r *Request) keepOptions(replaced []Request) {
 	i := slices.IndexFunc(replaced, func(was Request) bool { return was.Source == SourceManual && !was.Down })
-	if r.Source != SourceManual || i < 0 || !r.hasOptions() {
+	if r.Source != SourceManual || i < 0 {
 		return
 	}
 	was := replaced[i]
 	r.Ifname, r.Address, r.MAC = cmp.Or(r.Ifname, was.Ifname), cmp.Or(r.Address, was.Address), cmp.Or(r.MAC, was.MAC)
 	r.Hostname, r.MTU, r.Publish = cmp.Or(r.Hostname, was.Hostname), cmp.Or(r.MTU, was.MTU), cmp.Or(r.Publish, was.Publish)
-}
-
-func (r *Request) hasOptions() bool {
-	hasLinkOptions := r.Ifname != "" || r.Address.IsValid() || r.MAC != "" || r.MTU != 0
-	return hasLinkOptions || r.Hostname != "" || r.Publish != ""
 }
 
 // storedBeside returns the stored requests of r's container or attachment.

@@ -72,7 +72,8 @@ func (l requestList) forNetwork(network, firstNetwork string) *Request {
 }
 
 // parse combines a container's labels and attach requests into its requested configuration. It returns nil if the
-// container requests no network. The ports and the host name in any request apply to the whole container.
+// container requests no network. The ports and the host name in any request apply to the whole container. A manual
+// request's port replaces a label's port, but conflicts with the port of another request.
 func (l requestList) parse(c *events.Container, t labels.Trust, networks []string) (*labels.Wish, error) {
 	t.Added = slices.Concat(t.Added, l.extraNetworks())
 	switch base := l.base(); {
@@ -86,7 +87,12 @@ func (l requestList) parse(c *events.Container, t labels.Trust, networks []strin
 		return nil, err
 	}
 	for _, r := range l {
-		asked, _ := r.wish() // The request was validated when it was stored.
+		if asked, _ := r.wish(); r.Source == SourceManual { // The request was validated when it was stored.
+			config.Unpublish(asked.Publish)
+		}
+	}
+	for _, r := range l {
+		asked, _ := r.wish()
 		if refused := config.Add(&labels.Wish{Hostname: asked.Hostname, Publish: asked.Publish, Source: r.Source}); refused != nil {
 			refused.Strict = config.Strict && !r.pending
 			return nil, refused

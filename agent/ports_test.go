@@ -97,6 +97,52 @@ func TestPorts(t *testing.T) {
 	})
 }
 
+// TestPortsByHand repeats `endpoint attach` for a running container.
+func TestPortsByHand(t *testing.T) {
+	const local = "127.0.0.1:8080:80"
+	for _, tt := range []struct {
+		name, label string
+		requests    []Request
+		want        string
+		refusal     string // of the last request
+	}{
+		{name: "no option", requests: []Request{{Publish: local}, {}}, want: local + "/tcp"},
+		{name: "another option", requests: []Request{{Publish: local}, {Hostname: "shop"}}, want: local + "/tcp"},
+		{name: "narrows a request", requests: []Request{{Publish: "8080:80"}, {Publish: local}}, want: local + "/tcp"},
+		{name: "narrows a label", label: "8080:80,8081:81", requests: []Request{{Publish: local}, {}}, want: "8081:81/tcp," + local + "/tcp"},
+		{name: "narrows a picked port", label: "80", requests: []Request{{Publish: local}}, want: local + "/tcp"},
+		{name: "adds to a label", label: "8081:80", requests: []Request{{Publish: local}}, want: "8081:80/tcp," + local + "/tcp"},
+		{name: "two requests", requests: []Request{{Publish: "8080:80"}, {Realm: "default", Publish: local}}, want: "8080:80/tcp", refusal: "use the same host port"},
+		{name: "a taken port", requests: []Request{{Publish: "8080:80"}, {Publish: local + ",9000:90"}}, want: "8080:80/tcp", refusal: "nginx"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withAgent(t, func(b *bed) {
+				b.k.ports.programs = map[uint16]string{9000: "nginx (pid 12)"}
+				own := with()
+				if tt.label != "" {
+					own[labels.Publish] = tt.label
+				}
+				x := b.running("a", own)
+				var err error
+				for _, r := range tt.requests {
+					r.Key = x.Key
+					_, err = b.a.Attach(b.within(time.Second), r)
+				}
+				if (err == nil) != (tt.refusal == "") || err != nil && !strings.Contains(err.Error(), tt.refusal) {
+					b.Errorf("the last attach returns %v, want %q", err, tt.refusal)
+				}
+				b.wait(time.Second)
+				b.wantPorts(x, tt.want)
+				b.c.exit(x)
+				b.wait(time.Second)
+				b.c.task(x)
+				b.wait(time.Second)
+				b.wantPorts(x, tt.want)
+			})
+		})
+	}
+}
+
 func TestPortsTaken(t *testing.T) {
 	web := with(labels.Publish, "8080:80", "nerdctl/name", "web")
 	t.Run("each in its turn", func(t *testing.T) {

@@ -152,6 +152,8 @@ type recordShared struct {
 	finished        time.Time  // since when its container is finished, as reclaim.go defines it; zero: it is not
 	retained        bool       // the lease waits for the next run of a stopped Docker container
 	shown           Endpoint
+	// refused and refusedPorts are record.refused and published.refused at the time of shown.
+	refused, refusedPorts *labels.RejectError
 }
 
 // container returns what is known of s, making an entry for one not known yet.

@@ -226,6 +226,7 @@ func (rep *reporter) show(rec *record, e Endpoint, unsettled bool) (was Endpoint
 		e.Since = rep.agent.now()
 	}
 	rec.shared.shown, rec.shared.unsettled, rec.shared.waitsForAddress = e, unsettled, false
+	rec.shared.refused, rec.shared.refusedPorts = rec.refused, rec.published.refused
 	switch {
 	case e.State != StateShared:
 		rec.shared.guestOf = ipam.Owner{}

@@ -101,10 +101,11 @@ func (n *node) attachesAgain(id, address string) {
 	}
 	wantWarnings(nil, "--hostname", "shop", "-p", "8081:80")
 	wantWarnings([]string{"keeps the address " + address + " until it restarts"}, "--ip", "172.16.0.20")
+	wantWarnings(nil)
 	if out := n.cli("endpoint", "inspect", id); !strings.Contains(out, "8081:80") || !strings.Contains(out, "shop") {
-		n.t.Errorf("the second attach has dropped the port or the host name:\n%s", out)
+		n.t.Errorf("a repeated attach has dropped the port or the host name:\n%s", out)
 	}
-	wantWarnings([]string{"no longer publishes 8081:80", "no longer has the host name shop"})
+	wantWarnings([]string{"no longer publishes 8081:80"}, "-p", "127.0.0.1:8081:80")
 }
 
 // TestCNICalls: what a CNI client asks for, on namespaces of a container of

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/publish"
 )
 
 // Add merges what somebody has asked for by other means into what the labels ask for.
@@ -33,4 +35,15 @@ func (w *Wish) Add(asked *Wish) *RejectError {
 	}
 	w.MTU = cmp.Or(w.MTU, asked.MTU)
 	return nil
+}
+
+// Unpublish removes the ports that the given ports replace: a port at the same host port, and a port that leads to the
+// same port of the container if either host port is picked by the agent.
+func (w *Wish) Unpublish(replacements []publish.Port) {
+	w.Publish = slices.DeleteFunc(slices.Clone(w.Publish), func(old publish.Port) bool {
+		return slices.ContainsFunc(replacements, func(p publish.Port) bool {
+			hasSameTarget := old.Protocol == p.Protocol && old.Container == p.Container
+			return old.Overlaps(p) || hasSameTarget && (old.Dynamic() || p.Dynamic())
+		})
+	})
 }

@@ -35,8 +35,9 @@ func (a *app) endpointAttachCommand() *cobra.Command {
 			"the node's defaults. With --network, the container keeps its other networks. The endpoint\n" +
 			"lasts until `stellar endpoint detach`, or until the container is deleted. If the network has\n" +
 			"discovery, the command says so and asks first.\n\n" +
-			"If you repeat the command with options, it changes those and keeps the others. If you repeat\n" +
-			"it without any option, it resets all of them. A new --ip, --mac, --ifname or --mtu applies when the container restarts.\n\n" + meaningOfContainer,
+			"If you repeat the command, it changes the options that you name and keeps the others. To reset\n" +
+			"them, detach the container first. -p replaces an earlier -p, and a label's port at the same host\n" +
+			"port. A new --ip, --mac, --ifname or --mtu applies when the container restarts.\n\n" + meaningOfContainer,
 		Example: "  stellar endpoint attach web\n" +
 			"  stellar endpoint attach web --network staging -p 8080:80",
 	}
@@ -103,7 +104,7 @@ func (c *endpointAttach) warnOfDeferred(container string, r api.AttachRequest, b
 	}
 }
 
-// warnOfDropped names the ports and the host name that a repeated attach has taken away.
+// warnOfDropped names the ports that a repeated attach has taken away.
 func (c *endpointAttach) warnOfDropped(container string, before, after api.EndpointDetail) {
 	if !after.Up() {
 		return
@@ -111,9 +112,6 @@ func (c *endpointAttach) warnOfDropped(container string, before, after api.Endpo
 	closed := slices.DeleteFunc(before.Ports, func(p api.PublishedPort) bool { return slices.Contains(after.Ports, p) })
 	if len(closed) > 0 {
 		c.app.warn("%s no longer publishes %s", container, portsCell(closed))
-	}
-	if c.hostname == "" && before.Hostname != "" && before.Hostname != after.Hostname {
-		c.app.warn("%s no longer has the host name %s", container, before.Hostname)
 	}
 }
 
