@@ -246,7 +246,7 @@ func (b exposureBed) survivesOutages() {
 	b.serves(photosURL, "photos")
 }
 
-// TestEndedDiscoveryIsReported checks that `up` and `check` warn after `down` has ended a network's discovery, and that
+// TestEndedDiscoveryIsReported checks that `up` and `check` warn after `network rm` has ended a network's discovery, and that
 // both printed commands end the warning.
 func TestEndedDiscoveryIsReported(t *testing.T) {
 	t.Parallel()
@@ -265,6 +265,7 @@ func TestEndedDiscoveryIsReported(t *testing.T) {
 	b.server.cli("network", "set", "shop-default", "--discovery")
 	for _, fix := range []string{"stellar network set shop-default --discovery", "stellar network set shop-default --discovery=false"} {
 		shop.compose("down")
+		b.server.cli("network", "rm", "--yes", "shop-default")
 		b.home.says(shop.path, "stellar compose up -d", 0, warning, "`"+fix+"`")
 		checkWarns(true)
 		b.server.says("/", fix, 0)

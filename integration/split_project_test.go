@@ -120,9 +120,14 @@ func liveSplitProject(t *testing.T, dockerAtHome bool) {
 	p.moveDatabase()
 
 	home.compose("down", "app")
-	cloud.says(0, "stellar network allow default shop-back --port tcp/6379", "down")
+	cloud.says(0, "Network shop-back stays, with its --allow-from, grants.", "down")
+	if kept := cloud.cli("network", "inspect", "shop-back"); !strings.Contains(kept, "6379") || !strings.Contains(kept, "203.0.113.0/24") {
+		t.Errorf("the last down has lost settings:\n%s", kept)
+	}
+	cloud.cli("network", "rm", "--yes", "shop-back")
+	cloud.compose("down")
 	if left := cloud.projectNetworks("shop"); len(left) > 0 {
-		t.Errorf("the last down leaves the networks %v", left)
+		t.Errorf("the networks %v remain", left)
 	}
 }
 

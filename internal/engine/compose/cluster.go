@@ -201,7 +201,8 @@ func admits(n api.Network, namespace string) bool {
 }
 
 // Down cleans up after Docker or nerdctl has run `compose down`. It removes the given services from this machine's
-// service list. It then takes this node out of the networks that no local container uses, and returns their names.
+// service list. It then takes this node out of the networks that no local container uses and that have the default
+// settings, and returns their names.
 //
 // If the agent or the cluster leader is unavailable, Down keeps the networks and prints a warning.
 func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string) (left []string) {
@@ -211,6 +212,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	existing, grants, err := cl.Networks(ctx)
 	var kept []string
 	if err == nil {
+		c.keepConfigured(existing, grants, len(services) > 0)
 		left, kept, err = c.leaveAll(ctx, cl, existing)
 	}
 	switch {
@@ -220,58 +222,13 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	case len(kept) > 0 && len(services) == 0:
 		c.Env.Warn("keeping %s: containers or external services on this machine still have addresses there; see `stellar ps`", strings.Join(kept, ", "))
 	}
-	c.warnOfExits(existing, left)
-	// An error from cl.Networks is safe to ignore: only the warnings are lost.
-	if remaining, _, err := cl.Networks(ctx); err == nil {
-		for _, warning := range c.endedSettings(existing, remaining, grants) {
-			c.Env.Warn("%s", warning)
-		}
-	}
 	return left
 }
 
-// warnOfExits warns of each network with an exit that this node has left. Without Stellar, the engine would create an
-// ordinary network in its place, whose containers use this machine's address.
-func (c *Cluster) warnOfExits(networks []api.Network, left []string) {
-	for _, n := range networks {
-		if n.Exit != "" && slices.Contains(left, n.Name) {
-			c.Env.Warn("network %s reaches the internet through node %s, but a plain `up` would now bypass that node; start the project with `stellar compose up`", n.Name, n.Exit)
-		}
-	}
-}
-
-// endedSettings returns a warning for each setting that was lost because its network was deleted. It covers access
-// grants between networks, --allow-from and --discovery. Each warning includes the command that restores the setting.
-func (c *Cluster) endedSettings(before, after []api.Network, grants []api.NetworkGrant) (list []string) {
-	gone := func(name string) bool { _, exists := NetworkNamed(after, name); return !exists }
-	for _, g := range grants {
-		if gone(g.From) || gone(g.To) {
-			command := "stellar network allow " + g.From + " " + g.To
-			if g.Port != "" {
-				command += " --port " + g.Port
-			}
-			list = append(list, fmt.Sprintf("the grant from %s to %s has ended with the network; after the next `up`, type `%s`", g.From, g.To, command))
-		}
-	}
-	for _, n := range before {
-		if gone(n.Name) && n.Discovery {
-			list = append(list, fmt.Sprintf("discovery has ended with the network %s; after the next `up`, type `stellar network set %[1]s --discovery`", n.Name))
-		}
-		if gone(n.Name) && n.AllowFrom != ipam.AllowNone {
-			list = append(list, fmt.Sprintf("the allowed sources of %s have ended with the network; after the next `up`, type `stellar network set %[1]s --allow-from %s`", n.Name, n.AllowFrom))
-		}
-	}
-	return list
-}
-
-// leaveAll takes this node out of the project's networks. That includes networks borrowed from other projects. It
-// returns two lists:
-//   - left: the networks that the node has left.
-//   - kept: the project's own networks that are still in use.
-func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []api.Network) (left, kept []string, err error) {
+// networksToLeave returns the project's networks and those that it borrows from other projects, except c.Keep.
+func (c *Cluster) networksToLeave(existing []api.Network) (networks []api.Network) {
 	// Ignore Select's error: `down` must work even with an invalid compose file.
 	need, _ := c.Plan.Select(c.Plan.Services(nil, false))
-	byProject := map[string][]string{}
 	for _, have := range existing {
 		shared := slices.ContainsFunc(need.Networks, func(n Network) bool {
 			hasChosenName := n.External || n.Named
@@ -281,8 +238,20 @@ func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []ap
 		isUsed := have.Project == c.Plan.Project || sharedByProject
 		// A network that rejects this containerd namespace belongs to an unrelated project with the same name.
 		if isUsed && admits(have, c.Namespace) && !slices.Contains(c.Keep, have.Name) {
-			byProject[have.Project] = append(byProject[have.Project], have.Name)
+			networks = append(networks, have)
 		}
+	}
+	return networks
+}
+
+// leaveAll takes this node out of the project's networks. That includes networks borrowed from other projects. It
+// returns two lists:
+//   - left: the networks that the node has left.
+//   - kept: the project's own networks that are still in use.
+func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []api.Network) (left, kept []string, err error) {
+	byProject := map[string][]string{}
+	for _, n := range c.networksToLeave(existing) {
+		byProject[n.Project] = append(byProject[n.Project], n.Name)
 	}
 	for project, networks := range byProject {
 		stay, err := c.Leave(ctx, cl, project, networks)

@@ -11,12 +11,12 @@ import (
 
 // This file warns the user when a project's network has lost its --discovery setting.
 //
-// The setting is lost when the last node leaves, because the network is then deleted. The next `stellar compose up`
+// The setting is lost when the network is deleted, as by `stellar network rm`. The next `stellar compose up`
 // recreates the network with discovery off. The setting is not restored automatically, because an unrelated project may
 // now be using the same name.
 
 func endedDiscoveryCheck(network string) api.Check {
-	problem := fmt.Sprintf("discovery of network %s ended when `stellar compose down` or another command deleted the network, so proxies get no updates", network)
+	problem := fmt.Sprintf("discovery of network %s ended when the network was deleted, so proxies get no updates", network)
 	fix := fmt.Sprintf("on a server, type `stellar network set %s --discovery`, or `stellar network set %[1]s --discovery=false` to leave it off", network)
 	return api.Check{Name: cause.Discovery, State: api.Warn, Reason: problem}.WithFix(fix)
 }
@@ -34,7 +34,7 @@ func (p *Parts) endedDiscoveryNotices(networks []ipam.ProjectNetwork) (notices [
 }
 
 // EndedDiscoveryChecks returns a warning for each compose network that has lost its --discovery setting. A network
-// loses the setting when it is deleted and recreated, for example by `stellar compose down` and `up`.
+// loses the setting when it is deleted and recreated, for example by `stellar network rm` and `stellar compose up`.
 func (b *Backend) EndedDiscoveryChecks() (checks []api.Check) {
 	p, err := b.Parts()
 	if err != nil {
