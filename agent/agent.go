@@ -65,6 +65,7 @@ type Config struct {
 	Metrics    *Metrics     // nil: nobody reads them
 	Hold       Hold         // nil: no program is held
 	NameFiles  NameFiles    // nil: containers keep their resolv.conf and hosts
+	Exits      Exits        // nil: no network has an exit
 	// ClientCNI reports whether the client that makes a container will give it a network
 	// by CNI, though its record does not say so. nil: no client does.
 	ClientCNI func(events.Key) bool

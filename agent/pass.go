@@ -140,6 +140,9 @@ func (p *pass) convergeRound(ctx context.Context, initial facts, firstRound bool
 // convergeCurrent plans and runs the steps that bring one interface into its requested state. It then updates the
 // status that users see. A rejection becomes part of that status. Any other error is returned for the caller to report.
 func (p *pass) convergeCurrent(ctx context.Context, rec *record, f facts) error {
+	if err := p.confine(f); err != nil {
+		return err
+	}
 	rec.addPortFacts(&f)
 	p.addReclaimFacts(rec, &f)
 	next := decide(f)

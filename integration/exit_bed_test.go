@@ -39,6 +39,7 @@ type sender struct {
 	published int    // This port of the home machine leads to port 7000.
 	docker    bool
 	ipv6      bool
+	inProxy   bool // The compose file also has the external network proxyNetwork.
 }
 
 func (s sender) script() string {
@@ -57,10 +58,15 @@ func (s sender) composeFile() string {
     command: [sh, -c, %[3]q]
     ports: ["%[4]d:7000", "%[4]d:7000/udp"]
 `, s.name, testx.ProbeName, s.script(), s.published)
+	var networks []string
 	if s.ipv6 {
-		file += fmt.Sprintf("networks: {default: {enable_ipv6: true, ipam: {config: [{subnet: 'fd00:d:%d::/64'}]}}}\n", s.port)
+		networks = append(networks, fmt.Sprintf("default: {enable_ipv6: true, ipam: {config: [{subnet: 'fd00:d:%d::/64'}]}}", s.port))
 	}
-	return file
+	if s.inProxy {
+		file += "    networks: [default, " + proxyNetwork + "]\n"
+		networks = append(networks, proxyNetwork+": {external: true}")
+	}
+	return file + "networks: {" + strings.Join(networks, ", ") + "}\n"
 }
 
 // exitBed is a public server and a home machine with Docker behind a NAT. The home has IPv6 too. A recipient on the
@@ -253,7 +259,8 @@ func (b *exitBed) awaitSending(senders []sender) {
 	})
 }
 
-// datagramsSent returns the number of IPv4 datagrams that have left the network namespace of a process.
+// datagramsSent returns the number of IPv4 datagrams that the network namespace of a process has tried to send. It
+// includes those that the lock inside the container drops.
 func (b *exitBed) datagramsSent(pid int) float64 {
 	b.t.Helper()
 	process, err := procfs.NewProc(pid)
@@ -264,7 +271,7 @@ func (b *exitBed) datagramsSent(pid int) float64 {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return *snmp.Udp.OutDatagrams
+	return *snmp.Ip.OutRequests
 }
 
 // awaitArrivals waits until the recipient has counted new packets of each sender's lasting flow and of its new flows.

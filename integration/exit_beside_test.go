@@ -21,7 +21,7 @@ type besideBed struct {
 	server, home *terminal
 }
 
-// TestExitBreaksNothingBeside gives one app an exit, and follows each fix that `stellar check` prints.
+// TestExitBreaksNothingBeside gives an exit to one app that shares a network, and follows each fix that `stellar check` prints.
 func TestExitBreaksNothingBeside(t *testing.T) {
 	t.Parallel()
 	for name, docker := range map[string]string{"Docker 26": debianDocker, "Docker 28": newDocker} {
@@ -29,10 +29,8 @@ func TestExitBreaksNothingBeside(t *testing.T) {
 			t.Parallel()
 			b := newBesideBed(t, docker)
 			b.server.types("stellar network set torrent-default --exit server")
-			if fix := b.home.followBypassFix(b.server, "torrent"); strings.Contains(fix, "gw_priority") != (docker == newDocker) {
-				t.Errorf("the fix does not suit this Docker: %s", fix)
-			}
 			b.wantOnlyAppBehindExit()
+			b.server.awaitTrace(torrentContainer, recipientAddress, "", "leaves node server as "+exitAddress)
 			b.reachServerAtSecondAddress()
 			b.repairResolver(docker == newDocker)
 			b.addNetworkWithIPv6()
@@ -125,7 +123,6 @@ func (b *besideBed) addNetworkWithIPv6() {
 	b.home.docker("network", "create", "--ipv6", "--subnet", "fd00:d:b::/64", "Shared")
 	b.home.addExternalNetwork("torrent", "Shared")
 	b.home.types("docker compose up -d")
-	b.home.followBypassFix(b.server, "torrent")
 	b.wantOnlyAppBehindExit()
 }
 

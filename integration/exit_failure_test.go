@@ -53,22 +53,6 @@ func (b *exitBed) stopAgents() {
 	}
 }
 
-// recreateProjects types `docker compose down` and `up`, which gives a connected network a bridge with a new name.
-func (b *exitBed) recreateProjects() {
-	downAndUp := func() {
-		for _, project := range b.projects {
-			project.plain("down")
-			project.plain("up", "-d")
-		}
-	}
-	downAndUp()
-	b.wantExit("after down and up")
-	b.awaitHomeAddresses("after down and up", b.others...)
-
-	b.withoutHomeAgent("after down and up", syscall.SIGTERM, downAndUp)
-	b.awaitHomeAddresses("after down and up without the agent", b.others...)
-}
-
 // deleteLocks deletes the routing rules, the routes and the nftables tables, one kind at a time. The last step also
 // deletes Docker's rules, so the machine must reboot next.
 func (b *exitBed) deleteLocks() {

@@ -11,7 +11,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,8 +23,8 @@ import (
 )
 
 // TestExitNeverLeaks gives an exit to a connected network, a managed network and a labelled container. Their containers
-// send packets by IPv4 and IPv6 throughout, while the tunnel, the server, the agent and its rules fail in turn. No
-// packet may arrive from another address than the exit's.
+// send packets by IPv4 and IPv6 throughout, while they are recreated and join a proxy's network, and while the tunnel,
+// the server, the agent and its rules fail in turn. No packet may arrive from another address than the exit's.
 func TestExitNeverLeaks(t *testing.T) {
 	t.Parallel()
 	for name, setup := range map[string]exitSetup{
@@ -42,9 +41,13 @@ func TestExitNeverLeaks(t *testing.T) {
 			b.switchToExit()
 			wantOtherPaths("with the exit")
 
+			b.joinProxy()
+			b.recreateProjects()
+			wantOtherPaths("in the proxy's network")
+
 			b.breakTunnel()
 			b.stopAgents()
-			b.recreateProjects()
+			b.recreateProjectsWithoutAgent()
 			b.deleteLocks()
 			b.rebootMachines()
 			wantOtherPaths("after the failures")
@@ -52,7 +55,6 @@ func TestExitNeverLeaks(t *testing.T) {
 			b.server.awaitNoFindings()
 			b.wantServerForwardsNothingElse()
 			b.wantNoLeak("at the end")
-			b.wantWarningForSecondNetwork()
 
 			b.setExit("none")
 			b.awaitHomeAddresses("after --exit none", b.routed...)
@@ -255,30 +257,4 @@ func (b *exitBed) wantLANAndPeer(s sender, ns *testx.NetNS, peer string) {
 			return err
 		})
 	}
-}
-
-// wantWarningForSecondNetwork starts a container whose default route is in a network without an exit. Stellar cannot
-// prevent that leak, so the command must warn and the check must fail.
-func (b *exitBed) wantWarningForSecondNetwork() {
-	const container = "two-networks"
-	// Docker gives the default routes to a dual-stack network, and among those to the network whose name sorts first.
-	b.home.docker("network", "create", "--ipv6", "--subnet", "fd00:d:a::/64", "aaa")
-	b.home.startResponder(container, "--network", "connected_default", "--network", "aaa")
-	b.enter(sender{name: container, docker: true}, func(ns *testx.NetNS) {
-		visitor{b.t, ns, homePublic}.gets("tcp", recipientAddress+":7000", "recipient 7000")
-	})
-	b.home.eventually("check fails for "+container, func() error {
-		if out, err := b.home.run("check"); err == nil || !strings.Contains(out, container) {
-			return errors.Join(err, errors.New(out))
-		}
-		return nil
-	})
-	b.home.eventually("the command warns of "+container, func() error {
-		out, err := b.typeExit("connected-default", b.server.name)
-		if !regexp.MustCompile("warning: .*" + container).MatchString(out) {
-			return errors.Join(err, errors.New(out))
-		}
-		return err
-	})
-	b.home.docker("rm", "-f", container)
 }

@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -61,14 +62,8 @@ func TestExitCommands(t *testing.T) {
 
 	t.Log("Another network holds a container's default route.")
 	home.respond("both", "network", "game,mail")
-	server.awaitOutput("its default route leads through network game", "network", "inspect", "mail")
-	server.awaitOutput("its default route leads through network game", "trace", "both", recipient)
-	fix := home.awaitFinding(cause.ExitBypassed, "both reaches the internet from this node's address").Mend
-	if !strings.Contains(fix, "with mail as the first of its networks") {
-		t.Errorf("the fix concerns more than that container: %s", fix)
-	}
-	home.respond("reordered", "network", "mail,game")
-	server.awaitOutput("leaves node "+server.name+" as 192.0.2.1", "trace", "reordered", recipient)
+	server.awaitOutput("leaves node "+server.name+" as 192.0.2.1", "trace", "both", recipient)
+	home.awaitNoFindings()
 	server.cli("network", "set", "game", "--exit", server.name)
 	home.awaitNoFindings()
 
@@ -137,9 +132,16 @@ func TestExitDiagnosisWithDocker(t *testing.T) {
 	home.awaitNoFindings()
 
 	t.Log("The exit outlives the project's network.")
-	if down := managed.compose("down"); !strings.Contains(down.stderr, "start the project with `stellar compose up`") {
-		t.Errorf("`down` does not say how the exit is kept: %s", down)
+	if down := managed.compose("down"); !strings.Contains(down.stderr, "`stellar network rm managed-default`") {
+		t.Errorf("`down` does not say that the network stays: %s", down)
 	}
+	server.cli("network", "rm", "--yes", "managed-default")
+	home.eventually("Docker's network is no longer managed", func() error {
+		if out := home.cli("docker", "ls"); strings.Contains(out, "managed-default") {
+			return errors.New(out)
+		}
+		return nil
+	})
 	managed.plain("up", "-d")
 	if f := home.awaitFinding(cause.ExitBypassed, "managed_default is not connected to Stellar"); f.Severity != api.SeverityError {
 		t.Errorf("a leak has the severity %s", f.Severity)

@@ -28,7 +28,7 @@ func internetReply(p scenario.Path) string { return fmt.Sprintf("internet %d ", 
 func (o *observation) seenByInternet(p scenario.Path) string {
 	node := o.world.NodeOf(p.From)
 	switch {
-	case p.IPv6 || o.world.BypassesExit(p.From):
+	case p.IPv6:
 		return ""
 	case o.world.LeavesByExit(p):
 		node = scenario.ExitNode

@@ -46,7 +46,7 @@ func (ls *endpointLinks) visitContainers(host *nlx.Conn, visit func(runningConta
 		return nil
 	}
 	var errs []error
-	for id, path := range inhabitedNamespaces(host, &err) {
+	for id, path := range host.InhabitedNamespaces(&err) {
 		hostEnds := byNetNsID[id]
 		if len(hostEnds) == 0 {
 			continue

@@ -44,7 +44,7 @@ func (ls *endpointLinks) findGuest(host *nlx.Conn, link nlx.Link, lastPath strin
 	if ns := ls.openGuest(host, link, lastPath); ns != nil {
 		return ns, nil
 	}
-	for id, path := range inhabitedNamespaces(host, &err) {
+	for id, path := range host.InhabitedNamespaces(&err) {
 		if id == link.NetNsID {
 			return ls.openGuest(host, link, path), nil
 		}

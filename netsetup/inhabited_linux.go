@@ -3,10 +3,6 @@ package netsetup
 import (
 	"context"
 	"fmt"
-	"iter"
-	"os"
-	"path/filepath"
-	"strconv"
 
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
@@ -47,45 +43,12 @@ func (n *Network) Inhabited(ctx context.Context, owner ipam.Owner) (bool, error)
 	if !ok || l.NetNsID == nlx.NoNSID { // without an id, the container's end is in the host's own namespace
 		return false, nil
 	}
-	for id := range inhabitedNamespaces(c, &err) {
+	for id := range c.InhabitedNamespaces(&err) {
 		if id == l.NetNsID {
 			return true, nil
 		}
 	}
 	return false, err
-}
-
-// inhabitedNamespaces yields the namespaces that have a process: the id by which c's namespace knows
-// each, and a path to it. An error ends the sequence and is stored in failed.
-func inhabitedNamespaces(c *nlx.Conn, failed *error) iter.Seq2[int, string] {
-	return func(yield func(int, string) bool) {
-		var paths []string
-		paths, *failed = filepath.Glob("/proc/[1-9]*")
-		seen := map[string]bool{}
-		for _, dir := range paths {
-			if _, err := strconv.Atoi(filepath.Base(dir)); err != nil {
-				continue
-			}
-			name, err := os.Readlink(dir + "/ns/net")
-			if err != nil || seen[name] {
-				continue // it has exited, or is a zombie
-			}
-			f, err := os.Open(dir + "/ns/net")
-			if err != nil {
-				continue
-			}
-			seen[name] = true
-			id, err := c.GetNetNsIdByFd(int(f.Fd()))
-			_ = f.Close() // it was only read
-			if err != nil {
-				*failed = fmt.Errorf("look up namespace of pid %s: %w", filepath.Base(dir), err)
-				return
-			}
-			if !yield(id, f.Name()) {
-				return
-			}
-		}
-	}
 }
 
 // EndpointIn returns the first of EndpointsIn.

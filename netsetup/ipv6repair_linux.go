@@ -28,7 +28,7 @@ func (ls *endpointLinks) repairAllIPv6(ctx context.Context) error {
 func (ls *endpointLinks) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 	paths := sync.OnceValues(func() (map[int]string, error) {
 		var err error
-		paths := maps.Collect(inhabitedNamespaces(c, &err))
+		paths := maps.Collect(c.InhabitedNamespaces(&err))
 		return paths, err
 	})
 	var errs []error

@@ -30,7 +30,7 @@ func (b *Backend) checkExits(ctx context.Context, p *parts) (r check.ExitReport)
 	}
 	members, err := p.exitMembers(state, "")
 	r.AddError(err)
-	r.Add(bypasses(state, members, inspectorAt(ctx, b.cfg.Docker.Address))...)
+	r.Add(routeProblems(state, members)...)
 	for _, m := range members {
 		f, err := misroutedExit(state.Spec, m.network, m.routes)
 		r.Add(f)
@@ -91,7 +91,7 @@ func (b *Backend) checkExitNode(ctx context.Context, p *parts, state exits.State
 }
 
 // checkPlainNetworks reports each plain Docker network with running containers whose name has an exit. Such a network
-// appears if Docker alone recreates a project after `stellar compose down`, or if the network is returned to Docker.
+// appears if Docker alone recreates a project after `stellar network rm`, or if the network is returned to Docker.
 func (b *Backend) checkPlainNetworks(ctx context.Context, p *parts, r *check.ExitReport) {
 	exitOf, onlyElsewhere := map[string]string{}, map[string]bool{}
 	p.View(func(s *ipam.State) {

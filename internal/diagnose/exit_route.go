@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -83,37 +82,35 @@ func (m exitMember) usesExit(state exits.State) bool {
 	})
 }
 
-// bypass returns a finding if the container reaches the internet by the route r without any exit.
-func (m exitMember) bypass(state exits.State, r egress.DefaultRoute, inspect dockerInspector) cause.Finding {
+// routeProblem returns a finding if the container's default route r does not lead to an exit. An IPv6 route is never a
+// problem, because the locks refuse IPv6 in any case.
+func (m exitMember) routeProblem(state exits.State, r egress.DefaultRoute) cause.Finding {
 	// A VPN in the container sends its own packets by another route, which the VPN's configuration chooses.
 	isTunnelDevice := r.Kind == "tuntap" || r.Kind == "tun" || r.Kind == "wireguard"
 	isVPN := r.Ingress == "" && isTunnelDevice
-	isLocked := r.Ingress != "" && state.Spec.Treatment(r.Ingress, r.Addr) != exitroute.Direct
-	if isVPN || isLocked || slices.Contains(state.Unseen, r.Ingress) {
+	isMatched := r.Ingress != "" && state.Spec.Treatment(r.Ingress, r.Addr) != exitroute.Direct
+	if r.IPv6 || isVPN || isMatched || slices.Contains(state.Unseen, r.Ingress) {
 		return cause.Finding{}
 	}
-	route := "default route"
-	if r.IPv6 {
-		route = "IPv6 default route"
+	f := cause.Finding{Code: cause.Exit, Subject: m.endpoint.Key.String()}
+	if r.Ingress != "" {
+		f.Message = fmt.Sprintf("the agent has not applied the exit %s of network %s to the interface %s of %s",
+			m.network.Exit, m.network.Name, labels.Printable(r.Ifname), m.name())
+		f.Mend = cause.FixRestart()
+		return f
 	}
-	by := fmt.Sprintf("its interface %s (%s)", labels.Printable(r.Ifname), cmp.Or(r.Ingress, r.Kind, "a physical device"))
-	if other := m.networkOf(r); other != "" && other != m.network.Name {
-		by = "network " + other
-	}
-	return cause.Finding{
-		Code: cause.ExitBypassed, Subject: m.endpoint.Key.String(), Mend: m.bypassFix(state, r, inspect(m)),
-		Message: fmt.Sprintf("%s reaches the internet from this node's address, although network %s has the exit %s: its %s leads through %s",
-			m.name(), m.network.Name, m.network.Exit, route, by),
-	}
+	f.Message = fmt.Sprintf("%s has no internet access: network %s has the exit %s, which its default route through %s (%s) cannot reach",
+		m.name(), m.network.Name, m.network.Exit, labels.Printable(r.Ifname), cmp.Or(r.Kind, "a physical device"))
+	f.Mend = "remove the container from the network of that interface, or make that network internal"
+	return f
 }
 
-// bypasses returns a finding for each container that bypasses its exit.
-func bypasses(state exits.State, members []exitMember, inspect dockerInspector) (findings []cause.Finding) {
+// routeProblems returns a finding for each container whose default route does not lead to its exit.
+func routeProblems(state exits.State, members []exitMember) (findings []cause.Finding) {
 	for _, m := range members {
 		for _, r := range m.routes {
-			if f := m.bypass(state, r, inspect); f.Code != "" {
+			if f := m.routeProblem(state, r); f.Code != "" {
 				findings = append(findings, f)
-				break
 			}
 		}
 	}
@@ -121,7 +118,7 @@ func bypasses(state exits.State, members []exitMember, inspect dockerInspector) 
 }
 
 // ExitProblem implements networks.Parts.ExitProblem. It sends no packets.
-func ExitProblem(components *service.Parts, dockerSocket, network string) string {
+func ExitProblem(components *service.Parts, network string) string {
 	p := &parts{components}
 	state := p.Exits.State()
 	i := slices.IndexFunc(state.Networks, func(n exits.Network) bool { return n.Name == network })
@@ -129,9 +126,8 @@ func ExitProblem(components *service.Parts, dockerSocket, network string) string
 		return ""
 	}
 	members, err := p.exitMembers(state, network)
-	inspect := inspectorAt(context.Background(), dockerSocket)
 	var problems []string
-	for _, f := range slices.Concat(bypasses(state, members, inspect), []cause.Finding{state.Networks[i].Problem}, state.Problems) {
+	for _, f := range slices.Concat(routeProblems(state, members), []cause.Finding{state.Networks[i].Problem}, state.Problems) {
 		if f.Code == "" {
 			continue
 		}

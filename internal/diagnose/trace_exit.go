@@ -29,8 +29,8 @@ func (b *Backend) addExitFacts(ctx context.Context, p *parts, s api.TraceSideSpe
 	if !ok || i < 0 {
 		return err // Another hop reports a missing default route.
 	}
-	if bypass := m.bypass(state, m.routes[i], inspectorAt(ctx, b.cfg.Docker.Address)); bypass.Code != "" {
-		f.ExitBypass = bypass
+	if problem := m.routeProblem(state, m.routes[i]); problem.Code != "" {
+		f.Exit = &trace.Exit{Network: m.network.Name, Node: m.network.Exit, Problem: problem}
 		return nil
 	}
 	if m.routes[i].Ingress == "" {

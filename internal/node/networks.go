@@ -79,7 +79,7 @@ func (n *Node) networkParts(p *parts) *networks.Parts {
 		Members: p.Member, Manager: p.Networks, DockerEndpoints: p.dockerEndpoints, ListeningOnLease: p.listeningOnLease,
 		AwaitExits: p.Exits.Await,
 		ExitProblem: func(network string) string {
-			return diagnose.ExitProblem(&p.Parts, n.opts.Config.Docker.Address, network)
+			return diagnose.ExitProblem(&p.Parts, network)
 		},
 		GainedPorts: func(planned []api.PlannedContainer) []api.PortForward {
 			return portadmin.GainedByContainers(&p.Parts, planned)

@@ -271,6 +271,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		Node:             n.id.ID,
 		ClientCNI:        events.CtrCNI,
 		Barred:           p.Removed,
+		Exits:            p.Exits,
 		Retention:        retention{p},
 		IgnoreNamespaces: n.opts.Config.Containerd.IgnoreNamespaces,
 	})

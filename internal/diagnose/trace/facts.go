@@ -69,8 +69,6 @@ type Facts struct {
 
 	// Exit is nil unless the packets use a network's exit. Tunnel then leads to the exit node.
 	Exit *Exit
-	// ExitBypass is set if Local is in a network with an exit, but its default route avoids that exit.
-	ExitBypass cause.Finding
 
 	Client   *Client // nil: Local is no WireGuard client
 	Endpoint Endpoint

@@ -43,9 +43,6 @@ func Leave(f *Facts) []api.TraceHop {
 		p.toExit()
 		return p.hops
 	}
-	if b := f.ExitBypass; b.Code != "" {
-		p.add(WhatExit, f.Local.String(), doubtFix(b.Code, b.Fix(), "%s", b.Message))
-	}
 	right := p.hostRoute()
 	if f.Local.Kind == api.TraceContainer {
 		p.forward(f.door(), f.beyond())

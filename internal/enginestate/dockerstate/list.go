@@ -32,7 +32,6 @@ type Attachment struct {
 	IPAddress   string
 	IPPrefixLen int
 	Aliases     []string // missing from a listing
-	GwPriority  *int     // nil before Docker 28
 }
 
 // Address returns the endpoint's IPv4 address with its prefix length, or the zero Prefix if it has no such address.

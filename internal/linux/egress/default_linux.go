@@ -1,7 +1,9 @@
 package egress
 
 import (
+	"errors"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -51,7 +53,7 @@ func DefaultRoutes(namespace int) ([]DefaultRoute, error) {
 		if err != nil {
 			return nil, err
 		}
-		if route.Ingress, err = ingressOf(host, guest, namespace, lookup.Index); err != nil {
+		if route.Ingress, err = ingressOf(host, guest, namespace, lookup.Index, lookup.Via); err != nil {
 			return nil, err
 		}
 		route.IPv6 = to.Is6()
@@ -77,8 +79,8 @@ func describeInterface(guest *nlx.Conn, index int) (DefaultRoute, error) {
 	return route, err
 }
 
-// ingressOf returns DefaultRoute.Ingress for the container's interface with the given index.
-func ingressOf(host, guest *nlx.Conn, namespace, index int) (string, error) {
+// ingressOf returns DefaultRoute.Ingress for the container's interface with the given index. via is the next hop.
+func ingressOf(host, guest *nlx.Conn, namespace, index int, via netip.Addr) (string, error) {
 	hostEnd, found, err := hostEndOf(host, guest, namespace, index)
 	if err != nil || !found {
 		return "", err
@@ -86,8 +88,13 @@ func ingressOf(host, guest *nlx.Conn, namespace, index int) (string, error) {
 	if hostEnd.MasterIndex == 0 {
 		return hostEnd.Name, nil
 	}
-	bridge, err := host.LinkByIndex(hostEnd.MasterIndex)
-	return bridge.Name, err
+	bridge, bridgeErr := host.LinkByIndex(hostEnd.MasterIndex)
+	addrs, addrsErr := host.Addrs()
+	hostIsGateway := slices.ContainsFunc(addrs, func(a nlx.Addr) bool { return a.Index == bridge.Index && a.Prefix.Addr() == via })
+	if err := errors.Join(bridgeErr, addrsErr); err != nil || via.Is4() && !hostIsGateway {
+		return "", err
+	}
+	return bridge.Name, nil
 }
 
 // ForwardingLink returns the name of the interface by which the host would forward a packet that arrives on the

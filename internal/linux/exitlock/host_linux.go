@@ -25,7 +25,8 @@ func (l *Lock) Observe() (exitroute.Host, error) {
 	if err != nil {
 		return exitroute.Host{}, err
 	}
-	return exitroute.Host{Links: h.Links, Bridges: bridgesOf(h), OnLink: onLinkPrefixes(h), StrictUplinks: l.strictUplinks(h)}, nil
+	bridges := bridgesOf(h)
+	return exitroute.Host{Links: h.Links, Bridges: bridges, Ports: portsOf(h, bridges), OnLink: onLinkPrefixes(h), StrictUplinks: l.strictUplinks(h)}, nil
 }
 
 func (l *Lock) readHost() (uplinks.Host, error) {
@@ -84,13 +85,44 @@ func bridgesOf(h uplinks.Host) (bridges []exitroute.Bridge) {
 			}
 		}
 		for _, a := range h.Addrs {
-			if a.Index == link.Index {
-				b.Prefixes = append(b.Prefixes, a.Prefix.Masked())
+			if a.Index != link.Index {
+				continue
+			}
+			b.Prefixes = append(b.Prefixes, a.Prefix.Masked())
+			if a.Prefix.Addr().Is4() && !b.Gateway.IsValid() {
+				b.Gateway = a.Prefix.Addr()
 			}
 		}
 		bridges = append(bridges, b)
 	}
 	return bridges
+}
+
+func portsOf(h uplinks.Host, bridges []exitroute.Bridge) (ports []exitroute.Port) {
+	bridgeOf, routedTo := map[string]exitroute.Bridge{}, map[int]netip.Addr{}
+	for _, b := range bridges {
+		for _, name := range b.Ports {
+			bridgeOf[name] = b
+		}
+	}
+	for _, r := range h.Routes {
+		if r.Dst.Addr().Is4() && r.Dst.IsSingleIP() && !r.Routed {
+			routedTo[r.Index] = r.Dst.Addr()
+		}
+	}
+	for _, link := range h.Links {
+		if link.Kind != "veth" || link.NetNsID == nlx.NoNSID {
+			continue
+		}
+		port := exitroute.Port{
+			Index: link.Index, PeerIndex: link.ParentIndex, Name: link.Name, Namespace: link.NetNsID, Running: link.Running(), Addr: routedTo[link.Index],
+		}
+		if b, isBridged := bridgeOf[link.Name]; isBridged {
+			port.Bridge, port.Addr = b.Name, b.Gateway
+		}
+		ports = append(ports, port)
+	}
+	return ports
 }
 
 // onLinkPrefixes also reads the routes, because DHCPv6 assigns a /128, and only a route shows the link's prefix.

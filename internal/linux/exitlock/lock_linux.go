@@ -1,5 +1,5 @@
-// Package exitlock keeps the two locks of package exitroute in the kernel: the routing rules with their tables, and
-// the nftables tables. It runs in the agent. Read lock_linux.go first.
+// Package exitlock keeps the locks of package exitroute in the kernel: the routing rules with their tables, the host's
+// nftables tables, and the tables inside containers. It runs in the agent. Read lock_linux.go first.
 //
 // The locks need no other object of Stellar, so the agent can restore them before it has opened the cluster's state.
 // They stay when the process ends.
@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,14 +31,19 @@ import (
 // tableCheckInterval is how often Watch asks whether the nftables ruleset has changed.
 const tableCheckInterval = 100 * time.Millisecond
 
-// Lock applies an exitroute.Spec to one network namespace. Calls of Apply must not overlap.
+// Lock applies an exitroute.Spec to one network namespace, and to its containers.
 type Lock struct {
-	ns       netns.NsHandle
-	hasIPv6  bool
-	keeper   *rules.Keeper
-	section  *rules.Section
-	applied  exitroute.Spec
-	hasStale atomic.Bool // The conntrack table may have entries that contradict applied.
+	ns           netns.NsHandle
+	hasIPv6      bool
+	keeper       *rules.Keeper
+	section      *rules.Section
+	portsSection *rules.Section
+	hasStale     atomic.Bool // The conntrack table may have entries that contradict applied.
+
+	mu      sync.Mutex // guards the fields below, and serializes the changes to the kernel
+	applied exitroute.Spec
+	host    exitroute.Host // the argument of the last Apply
+	guests  guests
 }
 
 // New returns a Lock for the namespace with the given file descriptor, or for the process's namespace if that is -1.
@@ -47,29 +53,54 @@ func New(namespace int) *Lock {
 	l := &Lock{ns: netns.NsHandle(namespace), hasIPv6: err == nil, keeper: rules.New(namespace)}
 	l.section = l.keeper.Section(layout.ExitTable, func() { l.hasStale.Store(true) }, rules.IPv4)
 	l.section.UpdateInPlace()
+	l.portsSection = l.keeper.Section(layout.ExitTable, func() {}, rules.Bridge)
+	l.guests.hostNS, l.guests.tables.hasIPv6 = l.ns, l.hasIPv6
 	return l
 }
 
 // Close releases the Lock's sockets, and leaves the kernel as it is.
-func (l *Lock) Close() { l.keeper.Close() }
+func (l *Lock) Close() {
+	l.keeper.Close()
+	l.guests.tables.closing.Wait()
+}
 
-// Remove deletes both locks from a namespace, and ends the connections that have used the exit. It is idempotent.
+// Remove deletes all locks from a namespace and its containers, and ends the connections that have used the exit. It is
+// idempotent.
 func Remove(namespace int) error {
 	l := New(namespace)
 	defer l.Close()
-	return l.Apply(exitroute.Spec{}, exitroute.Host{})
+	return errors.Join(l.Apply(exitroute.Spec{}, exitroute.Host{}), l.RemoveStrays())
 }
 
 // Apply makes the kernel match s, and ends the connections that contradict s. It is idempotent, and repairs other
-// programs' changes. If one lock fails, Apply still writes the other lock.
+// programs' changes. If one lock fails, Apply still writes the other locks.
 //
-// The nftables tables come first and go last, because they exempt the replies of published ports from the routing rules.
+// The host comes before the containers, because a container's lock admits the addresses that the host's locks match.
 func (l *Lock) Apply(s exitroute.Spec, h exitroute.Host) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	members, observeErr := l.guests.observe(s, h)
+	defer closeAll(members)
+	s = s.WithGuests(h, descriptions(members))
+	hostErr := l.applyToHost(s, h)
+	return errors.Join(observeErr, hostErr, l.guests.confine(members, s, h))
+}
+
+// applyToHost writes the nftables tables first and removes them last, because they exempt the replies of published ports
+// from the routing rules.
+func (l *Lock) applyToHost(s exitroute.Spec, h exitroute.Host) error {
+	var portsErr, tablesErr error
+	if len(s.SharedBridges) > 0 {
+		portsErr = l.portsSection.Sync(noderules.ExitPortsTable(s))
+	}
+	if portsErr != nil {
+		s.SharedBridges = nil // Without the marks, no container on these bridges would have internet access.
+	}
 	if s.Active && !reflect.DeepEqual(s, l.applied) {
 		l.hasStale.Store(true)
 	}
-	l.applied = s
-	var tablesErr error
+	mayHavePortsTable := !l.applied.Active || len(l.applied.SharedBridges) > 0
+	l.applied, l.host = s, h
 	if s.Active {
 		tablesErr = l.section.Sync(noderules.ExitTables(s, l.hasIPv6))
 	}
@@ -77,10 +108,46 @@ func (l *Lock) Apply(s exitroute.Spec, h exitroute.Host) error {
 	if !s.Active {
 		tablesErr = l.section.Remove()
 	}
-	if tablesErr != nil {
+	if len(s.SharedBridges) == 0 && mayHavePortsTable {
+		portsErr = errors.Join(portsErr, l.portsSection.Remove())
+	}
+	if tablesErr = errors.Join(tablesErr, portsErr); tablesErr != nil {
 		tablesErr = fmt.Errorf("nftables table %s: %w", layout.ExitTable, tablesErr)
 	}
 	return errors.Join(tablesErr, routingErr, l.forgetStale(s, h))
+}
+
+// Applied returns the argument of the last Apply, extended by the containers' other addresses. complete is false if a
+// container's interface still awaits its address. The host gets no notification of that address, so call Apply again soon.
+func (l *Lock) Applied() (s exitroute.Spec, complete bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.applied, l.guests.complete()
+}
+
+// Expect announces that the container with the given name is about to join networks, one of which has an exit. path
+// leads to the container's network namespace. When Expect returns nil, the container cannot bypass the exit. The next
+// Apply lets it use its interfaces, and changed reports whether that call is due.
+func (l *Lock) Expect(name, path string, networks []string) (changed bool, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.guests.expect(name, path, networks, l.applied, l.host)
+}
+
+// Forget withdraws the announcement of Expect, and reports whether there was one. The container stays locked for as
+// long as it has an interface in a network with an exit.
+func (l *Lock) Forget(name string) (changed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.guests.forget(name)
+}
+
+// RemoveStrays deletes the locks that an earlier process has left in containers which no longer have an exit. Call it
+// after a successful Apply. It reads the ruleset of every container.
+func (l *Lock) RemoveStrays() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.guests.removeStrays()
 }
 
 // forgetStale deletes the conntrack entries that contradict s, if there may be any.

@@ -10,6 +10,7 @@ import (
 type Host struct {
 	Links   []nlx.Link
 	Bridges []Bridge
+	Ports   []Port
 	// OnLink lists the IPv4 and IPv6 prefixes in which the host has an address. Of an uplink's public IPv4 prefix, it
 	// has only the host's address.
 	OnLink []netip.Prefix
@@ -23,6 +24,19 @@ type Bridge struct {
 	Name     string
 	Ports    []string       // The names of the attached interfaces.
 	Prefixes []netip.Prefix // The prefixes of the bridge's addresses.
+	Gateway  netip.Addr     // The bridge's first IPv4 address, or zero.
+}
+
+// Port is the host's end of a veth pair that leads to another network namespace.
+type Port struct {
+	Index     int
+	PeerIndex int // The index of the other end, in its namespace.
+	Name      string
+	Namespace int    // The ID by which the host knows that namespace.
+	Running   bool   // Both ends are up.
+	Bridge    string // The port's bridge, or "" for a routed port.
+	// Addr is the Gateway of the bridge. For a routed port, it is the container's IPv4 address, to which the host has a route.
+	Addr netip.Addr
 }
 
 // bridgeOf returns the name of the bridge whose prefixes contain an address, or "".

@@ -6,6 +6,9 @@
 //  1. Routing rules select a table whose default route leads into the tunnel, or is unreachable.
 //  2. An nftables table drops the traffic unless it leaves through the tunnel.
 //
+// Both locks match bridges and source addresses. A container may have further interfaces, so guest.go extends the locks to
+// its other addresses, and plans a third lock inside the container.
+//
 // The node translates the source to its transit address (see package portforward), and the exit node masquerades that
 // address. The exit carries only IPv4, so both locks refuse IPv6.
 package exitroute
@@ -33,11 +36,19 @@ const (
 type Spec struct {
 	Active bool // The node has such a network, even if none of its sources is known yet.
 
+	// Networks has the treatment of each network with an exit, by name, for containers that await their interfaces.
+	Networks map[string]Treatment `json:",omitempty"`
+
 	Routed  Sources // These sources reach the internet through the tunnel.
 	Blocked Sources // These sources have an exit that this node cannot use.
 	// DirectBridges lists the bridges of the other networks. A bridge whose name begins with "br-" has no internet
 	// access unless it is listed, because Docker may have created it for a network with an exit.
 	DirectBridges []string
+	// SharedBridges lists the DirectBridges on which a container of a network with an exit has had an interface. Only the
+	// KnownPorts of these bridges have internet access, because Docker may start that container again without the agent.
+	SharedBridges []string `json:",omitempty"`
+	// KnownPorts lists the ports of the SharedBridges whose containers have been identified. WithGuests sets it.
+	KnownPorts []string `json:",omitempty"`
 	// Local lists the IPv4 and IPv6 destinations that keep their usual routes. The prefixes must not overlap.
 	Local []netip.Prefix
 
@@ -59,7 +70,7 @@ func (s Sources) include(bridge string, source netip.Addr) bool {
 // Treatment says how a packet for the internet leaves the node.
 type Treatment int
 
-// These are the results of Spec.Treatment.
+// These are the results of Spec.Treatment, from the least to the most restrictive.
 const (
 	Direct  Treatment = iota // by the host's usual route
 	Routed                   // through the exit node

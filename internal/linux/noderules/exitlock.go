@@ -37,6 +37,7 @@ type exitLock struct {
 }
 
 func (l exitLock) build() rules.Table {
+	l.table.filter(layout.BeforeDNAT, rules.Prerouting, beforeDNAT-1, l.checkSharedBridges())
 	// These chains run after the chains of layout.Table, whose rules set and remove the marks of forwarded ports.
 	l.table.filter(layout.Prerouting, rules.Prerouting, afterDNAT+1,
 		l.dispatch(l.Blocked, l.arrivingBlockedChain),

@@ -136,6 +136,17 @@ func exitClient() exitroute.Spec {
 		Routed:  exitroute.Sources{Bridges: []string{"br-0123456789ab"}, Prefixes: prefixes("10.223.1.0/24", "fd00:1:2::adf:100/120")},
 		Blocked: exitroute.Sources{Prefixes: prefixes("10.223.65.0/24")},
 		Local:   Outermost(append(exitroute.NonPublic(), prefixes("192.0.2.1/32", "2001:db8:1::/64")...)),
+
+		SharedBridges: []string{"br-ba9876543210"}, KnownPorts: []string{"veth0123456"},
+	}
+}
+
+// exitGuest is a container of a connected network with an exit. It also has a VPN, and an interface in a proxy's network.
+func exitGuest() exitroute.GuestLock {
+	return exitroute.GuestLock{
+		Local: prefixes("10.0.0.0/8", "172.16.0.0/12", "fc00::/7"), VPNs: []string{"tap0"}, Gateways: []netip.Addr{addr("172.18.0.1")},
+		Paths:   []exitroute.Path{{Interface: "eth1", Gateway: addr("172.19.0.1")}, {Interface: "stellar0"}},
+		Sources: []netip.Addr{addr("172.18.0.2"), addr("172.19.0.3"), addr("10.223.1.2")},
 	}
 }
 
@@ -195,7 +206,21 @@ func TestGolden(t *testing.T) {
 		if err := keeper.Section(layout.ExitTable, nil, rules.IPv4).Sync(ExitTables(exitClient(), true)); err != nil {
 			t.Fatal(err)
 		}
+		if err := keeper.Section(layout.ExitTable, nil, rules.Bridge).Sync(ExitPortsTable(exitClient())); err != nil {
+			t.Fatal(err)
+		}
 		expectGolden(t, "exit-client", written)
+	})
+	t.Run("exit-guest", func(t *testing.T) {
+		t.Parallel()
+		need.Programs(t, "nft")
+		written := testx.NewNetNS(t)
+		keeper := rules.New(written.FD)
+		defer keeper.Close()
+		if err := keeper.Section(layout.GuestExitTable, nil, rules.IPv4).Sync(GuestExitTables(exitGuest(), true), nil); err != nil {
+			t.Fatal(err)
+		}
+		expectGolden(t, "exit-guest", written)
 	})
 }
 

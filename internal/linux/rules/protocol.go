@@ -2,6 +2,7 @@ package rules
 
 import (
 	"encoding/binary"
+	"net/netip"
 	"slices"
 
 	"github.com/google/nftables/expr"
@@ -29,6 +30,17 @@ func CarriesIP() Expr {
 // form, and a saved ruleset cannot be loaded again.
 func FromEthernet() Expr {
 	return meta(expr.MetaKeyIIFTYPE, 2).Is(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)...)
+}
+
+// ToLinkType matches packets that leave by an interface of the given type, such as unix.ARPHRD_LOOPBACK.
+func ToLinkType(linkType uint16) Expr {
+	return meta(expr.MetaKeyOIFTYPE, 2).Is(binary.NativeEndian.AppendUint16(nil, linkType)...)
+}
+
+// ViaGateway matches packets whose next hop is the given IPv4 address. It works only in an IPv4 table.
+func ViaGateway(gateway netip.Addr) Expr {
+	nextHop := loadedBy(4, func(r uint32) expr.Any { return &expr.Rt{Register: r, Key: expr.RtNexthop4} })
+	return nextHop.Is(gateway.AsSlice()...)
 }
 
 // IsTCP matches TCP.

@@ -66,6 +66,30 @@ func (last bridgeOwners) unseen(bridges []exitroute.Bridge) (names []string) {
 	return names
 }
 
+// shared returns the value of exitroute.Spec.SharedBridges. A bridge stays shared for as long as its Docker network
+// exists, because a stopped container has no port.
+func (last bridgeOwners) shared(before []string, spec exitroute.Spec, h exitroute.Host) (names []string) {
+	candidates := slices.Clone(before)
+	guests := spec.GuestNamespaces(h)
+	for _, p := range h.Ports {
+		if _, isGuest := guests[p.Namespace]; isGuest {
+			candidates = append(candidates, p.Bridge)
+		}
+	}
+	for _, name := range spec.DirectBridges {
+		if last[name] != "" && slices.Contains(candidates, name) && !hasForeignPorts(h, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// hasForeignPorts reports whether a bridge of Docker also connects something else, such as a LAN or a virtual machine.
+func hasForeignPorts(h exitroute.Host, bridge string) bool {
+	isForeign := func(port string) bool { return !dockerstate.IsPortName(port) }
+	return slices.ContainsFunc(h.Bridges, func(b exitroute.Bridge) bool { return b.Name == bridge && slices.ContainsFunc(b.Ports, isForeign) })
+}
+
 // occupancy reports for each bridge whether it has ports. dockerd is asked again whenever the result changes.
 func occupancy(bridges []exitroute.Bridge) map[string]bool {
 	hasPorts := map[string]bool{}

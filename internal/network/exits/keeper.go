@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"os"
 	"reflect"
 	"slices"
 	"sync"
@@ -83,6 +84,7 @@ type Keeper struct {
 	ipv6    atomic.Pointer[netip.Prefix] // the last valid argument of SetIPv6
 	state   atomic.Pointer[State]        // never nil
 
+	rounds         atomic.Uint64 // counts the rounds that have begun
 	gatewayChanged chan struct{}
 	reported       atomic.Pointer[exitAddresses] // the exit node's last answer to this process
 
@@ -93,12 +95,16 @@ type Keeper struct {
 	listedFor map[string]bool // the occupancy of the bridges before dockerd's last answer
 	unlocked  bool            // this process has made sure that the kernel has no locks
 	failure   string          // the last error that was logged
+	// mayHaveStrays is true until this process has looked for containers that were locked by a previous agent only.
+	mayHaveStrays bool
 }
 
 // New returns a Keeper with the state that a previous agent has saved. It does not change the kernel.
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, lock: exitlock.New(cfg.Namespace), wake: make(chan struct{}, 1), file: stateFile{Path: cfg.File}}
 	k.gatewayChanged = make(chan struct{}, 1)
+	_, err := os.Stat(cfg.File)
+	k.mayHaveStrays = err == nil
 	if err := k.file.Load(); err != nil {
 		cfg.Logger.Error("cannot read the saved exits; after a reboot, their networks use this machine's address until a leader answers", "err", err)
 	}

@@ -128,14 +128,14 @@ func (s saved) spec(members map[string]string, tunnel string, h exitroute.Host) 
 	if len(s.Networks) == 0 {
 		return exitroute.Spec{}
 	}
-	spec := exitroute.Spec{Active: true, Tunnel: tunnel, MTU: s.MTU, Transit: s.Transit}
+	spec := exitroute.Spec{Active: true, Tunnel: tunnel, MTU: s.MTU, Transit: s.Transit, Networks: map[string]exitroute.Treatment{}}
 	sourcesOf := map[string]*exitroute.Sources{}
 	for _, n := range s.Networks {
-		sources := &spec.Routed
+		sources, treatment := &spec.Routed, exitroute.Routed
 		if n.blocked() || !s.Transit.IsValid() {
-			sources = &spec.Blocked
+			sources, treatment = &spec.Blocked, exitroute.Blocked
 		}
-		sourcesOf[n.Name] = sources
+		sourcesOf[n.Name], spec.Networks[n.Name] = sources, treatment
 		for _, subnet := range n.Subnets {
 			sources.Prefixes = append(sources.Prefixes, subnet)
 			for _, prefix := range s.IPv6 {

@@ -20,6 +20,11 @@ import (
 func (k *Keeper) round(ctx context.Context) (settled bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	return k.roundLocked(ctx)
+}
+
+func (k *Keeper) roundLocked(ctx context.Context) (settled bool) {
+	k.rounds.Add(1)
 	if hasLocks := len(k.current.Networks) > 0; hasLocks && k.reconcile(ctx, false) {
 		return true
 	}
@@ -43,6 +48,8 @@ func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool
 		next, k.listedFor = saved{Position: next.Position, Plan: next.Plan}, nil
 	}
 	spec := next.spec(members, k.cfg.Tunnel, k.host)
+	next.Shared = next.Bridges.shared(next.Shared, spec, k.host)
+	spec.SharedBridges = next.Shared
 	next.Locks = spec
 	// Save first. After a crash between the two steps, the next agent must not remove new locks.
 	saveErr := k.file.Save(next)
@@ -52,7 +59,8 @@ func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool
 	applyErr := errors.Join(observeErr, k.apply(spec))
 	k.logFailure(ctx, errors.Join(saveErr, applyErr))
 
-	state := &State{Plan: next.Plan, Spec: spec, index: next.Position.Index}
+	applied, complete := k.lock.Applied()
+	state := &State{Plan: next.Plan, Spec: applied, index: next.Position.Index}
 	if spec.Active {
 		state.Unseen = next.Bridges.unseen(k.host.Bridges)
 		state.Problems = hostProblems(state.Unseen, k.host)
@@ -67,7 +75,7 @@ func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool
 		src.RoleChanged()
 	}
 	awaitsDocker := spec.Active && k.listingOutdated()
-	return saveErr == nil && applyErr == nil && !awaitsDocker
+	return saveErr == nil && applyErr == nil && complete && !awaitsDocker
 }
 
 // readPlan returns the current state with the cluster's plan, unless the saved plan is newer. known is false if neither
@@ -123,6 +131,10 @@ func (k *Keeper) apply(spec exitroute.Spec) error {
 		return nil
 	}
 	err := k.lock.Apply(spec, k.host)
+	if err == nil && k.mayHaveStrays {
+		err = k.lock.RemoveStrays()
+		k.mayHaveStrays = err != nil
+	}
 	k.unlocked = !spec.Active && err == nil
 	return err
 }

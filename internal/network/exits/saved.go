@@ -23,7 +23,8 @@ type saved struct {
 	MTU     int            `json:"mtu,omitempty"`  // of the path to the exit node
 	IPv6    []netip.Prefix `json:"ipv6,omitempty"` // the cluster's previous and current IPv6 prefix
 	Bridges bridgeOwners   `json:"bridges,omitempty"`
-	Locks   exitroute.Spec `json:"locks,omitzero"` // the last result, for RestoreLocks
+	Shared  []string       `json:"shared,omitempty"` // see exitroute.Spec.SharedBridges
+	Locks   exitroute.Spec `json:"locks,omitzero"`   // the last result, for RestoreLocks
 
 	ExitAddresses exitAddresses `json:"exitAddresses,omitzero"`
 }

@@ -54,23 +54,13 @@ func (w *World) exitEvent(r *rand.Rand) (e Event, ok bool) {
 	return Event{Kind: ToggleExit}, r.IntN(100) < percent && w.Exit.Used && w.Fault.Kind == ""
 }
 
-// inExitNetwork reports whether a source is a container of the exit's network on another node than ExitNode.
-func (w *World) inExitNetwork(from Source, s Settings) bool {
+// usesExit reports whether a source is a container of the exit's network on another node than ExitNode. Its other
+// networks do not matter.
+func (w *World) usesExit(from Source, s Settings) bool {
 	if !s.Exit.Set || from.Kind != FromContainer {
 		return false
 	}
 	return w.NodeOf(from) != ExitNode && slices.Contains(w.networksOf(from), s.Exit.Network)
-}
-
-// usesExit reports whether the default route of a source leads through ExitNode.
-func (w *World) usesExit(from Source, s Settings) bool {
-	return w.inExitNetwork(from, s) && w.primary(from.Index) == s.Exit.Network
-}
-
-// BypassesExit reports whether a source is in the exit's network, but has its default route in another network.
-// The manual does not promise from which address such a container reaches the internet.
-func (w *World) BypassesExit(from Source) bool {
-	return w.inExitNetwork(from, w.Settings) && !w.usesExit(from, w.Settings)
 }
 
 // LeavesByExit reports whether a path is a request to the internet that must arrive from ExitNode's address, or not at all.
@@ -98,7 +88,7 @@ func (w *World) toPublicAddress(p Path) bool {
 
 // MayUseExit reports whether the exit's rules may apply to a path.
 func (w *World) MayUseExit(p Path) bool {
-	return w.inExitNetwork(p.From, w.Settings) && w.toPublicAddress(p)
+	return w.usesExit(p.From, w.Settings) && w.toPublicAddress(p)
 }
 
 // exitIsUp reports whether the tunnel from a path's source to ExitNode works, and that node reaches the internet.
@@ -121,7 +111,7 @@ func (w *World) restrictByExit(p Path) Verdict {
 		return Allowed
 	case p.IPv6 && w.LeavesByExit(p):
 		return Forbidden
-	case p.IPv6 || w.BypassesExit(p.From) || !w.exitIsUp(p):
+	case p.IPv6 || !w.exitIsUp(p):
 		return Unspecified
 	}
 	return Allowed
@@ -142,21 +132,8 @@ func (w *World) mayInterruptExit(e Event, p Path) bool {
 	return slices.Contains(w.disturbed(e), ExitNode)
 }
 
-// hasBypass reports whether a container of a node bypasses the exit.
-func (w *World) hasBypass(node int) bool {
-	for i, c := range w.realContainers() {
-		if c.Node == node && w.BypassesExit(Source{FromContainer, i}) {
-			return true
-		}
-	}
-	return false
-}
-
-// exitFindings returns the findings that `stellar check` may report about the exit on a node.
-func (w *World) exitFindings(node int) (may []Finding) {
-	if w.hasBypass(node) {
-		may = append(may, Finding{Code: "exit-bypassed"})
-	}
+// exitFindings returns the findings that `stellar check` may report about the exit.
+func (w *World) exitFindings() (may []Finding) {
 	if w.Exit.Set && w.Fault.Kind != "" {
 		may = append(may, Finding{Code: "exit"})
 	}

@@ -100,13 +100,10 @@ func (w *World) Diagnoses() (out []Diagnosis) {
 			continue
 		}
 		d := Diagnosis{Node: n, Must: w.cause(n)}
-		if d.Must.Code == "" && w.Fault.Kind == "" && w.hasBypass(n) {
-			d.Must.Code = "exit-bypassed"
-		}
 		if w.Dialable(n) && slices.ContainsFunc(w.Networks, func(nw Network) bool { return nw.AllowFrom == "any" }) {
 			d.May = append(d.May, Finding{Code: "allow-from"})
 		}
-		d.May = slices.Concat(d.May, w.consequences(n), w.forwardFindings(n), w.namesakeFindings(), w.exitFindings(n))
+		d.May = slices.Concat(d.May, w.consequences(n), w.forwardFindings(n), w.namesakeFindings(), w.exitFindings())
 		out = append(out, d)
 	}
 	return out

@@ -96,7 +96,7 @@ func features(s Scenario) map[string]bool {
 		for i, c := range w.realContainers() {
 			from := Source{FromContainer, i}
 			add("exit for a container by "+string(c.Client), w.On(c.Node) && w.usesExit(from, w.Settings))
-			add("exit that a container bypasses", w.On(c.Node) && w.BypassesExit(from))
+			add("exit beside the network of the default route", w.On(c.Node) && w.usesExit(from, w.Settings) && w.primary(i) != w.Exit.Network)
 			add("exit and the event "+string(e.Kind), slices.Contains(exitEvents, e.Kind) && w.On(c.Node) && w.usesExit(from, w.Settings) && (e.Node == c.Node || e.Node == ExitNode))
 		}
 		add("IPv6 is switched off", e.Kind == ToggleIPv6 && w.IPv6)

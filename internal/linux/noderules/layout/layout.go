@@ -19,8 +19,8 @@ const (
 	// BlockedTable is the name of an ip6 table that drops all IPv6 packets forwarded to containers. Stellar installs it
 	// to keep the containers protected if the kernel refuses one of the regular IPv6 rules.
 	BlockedTable = "stellar-blocked"
-	// ExitTable is the name of the ip and ip6 tables that keep the networks with an exit off the node's uplinks. The
-	// agent restores them at its start, before it can write Table.
+	// ExitTable is the name of the ip, ip6 and bridge tables that keep the networks with an exit off the node's uplinks.
+	// The agent restores them at its start, before it can write Table.
 	ExitTable = "stellar-exit"
 )
 
@@ -29,6 +29,8 @@ const (
 	// DNSRelayTable is the name of the table that sends the queries of Docker's containers to Stellar's DNS server.
 	DNSRelayTable   = "stellar-dns"
 	linkTablePrefix = "stellar-link-"
+	// GuestExitTable is the name of the ip and ip6 tables that keep a container from bypassing its network's exit.
+	GuestExitTable = "stellar-exit-guest"
 	// LinkRequests is the chain of a LinkTable that translates incoming requests.
 	LinkRequests = "requests"
 	// Resolver is the name of a NAT chain in a container's Table. When the container queries Docker's DNS address, the
@@ -110,7 +112,7 @@ const (
 
 // IsOwn reports whether Stellar writes or has written a table of this name, on a host or in a container.
 func IsOwn(table string) bool {
-	return slices.Contains(append(FormerTables(), Table, PortsTable, BlockedTable, ExitTable, DNSRelayTable), table) || strings.HasPrefix(table, linkTablePrefix)
+	return slices.Contains(append(FormerTables(), Table, PortsTable, BlockedTable, ExitTable, GuestExitTable, DNSRelayTable), table) || strings.HasPrefix(table, linkTablePrefix)
 }
 
 // Simulated reports whether `stellar check` and `stellar trace` evaluate the given Stellar chain rule by rule, as they

@@ -18,6 +18,8 @@ const (
 	LoopbackReplyMark = ForwardedMark
 	// ReassignedMark keeps a container that has inherited a Docker address from sending with the previous owner's lease.
 	ReassignedMark = 1 << 29
+	// KnownPortMark tells the tables of an exit that the agent has identified a packet's bridge port. It ends in prerouting.
+	KnownPortMark = 1 << 30
 	// ExitBypassMark exempts a packet from the routing rules of an exit. The routing marks below have this bit too.
 	ExitBypassMark = 1 << 31
 )

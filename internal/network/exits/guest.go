@@ -1,0 +1,44 @@
+package exits
+
+import (
+	"context"
+	"fmt"
+
+	"stellar.io/stellar/internal/linux/exitroute"
+)
+
+// A round finds the containers of networks with an exit by their interfaces, which is too late for a program that sends
+// at once. So the agent announces each such container while it holds the container's program.
+
+// Confine implements agent.Exits. It never waits for dockerd.
+func (k *Keeper) Confine(container string, pid int, networks []string) (err error) {
+	var changed bool
+	switch {
+	case !k.hasExit(networks):
+		changed = k.lock.Forget(container)
+	case pid != 0:
+		changed, err = k.lock.Expect(container, fmt.Sprintf("/proc/%d/ns/net", pid), networks)
+	}
+	if changed {
+		k.Changed()
+	}
+	return err
+}
+
+// Admit implements agent.Exits. Containers that start together share a round. After a failure the container stays
+// blocked, and Run retries.
+func (k *Keeper) Admit(ctx context.Context, networks []string) {
+	if !k.hasExit(networks) {
+		return
+	}
+	before := k.rounds.Load()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.rounds.Load() == before && !k.roundLocked(ctx) {
+		k.Changed()
+	}
+}
+
+func (k *Keeper) hasExit(networks []string) bool {
+	return k.State().Spec.TreatmentIn(networks) != exitroute.Direct
+}
