@@ -64,7 +64,7 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 		return err
 	}
 	p.clock.attach(timing)
-	p.awaitExit(ctx, timing.Adopted)
+	p.awaitExit(timing.Adopted)
 	if rec.onDockerBridge() || spec.Connected {
 		rec.endpoint = &e // The hosts file below needs the address that Docker assigned.
 	}

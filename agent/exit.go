@@ -1,9 +1,6 @@
 package agent
 
-import (
-	"context"
-	"fmt"
-)
+import "fmt"
 
 // Exits keeps the containers of networks with an exit from reaching the internet by their other networks. Calls are
 // concurrent.
@@ -13,7 +10,7 @@ type Exits interface {
 	Confine(container string, pid int, networks []string) error
 	// Admit blocks until a container in the given networks can use its present interfaces to reach its exit. It returns at
 	// once if none of the networks has an exit.
-	Admit(ctx context.Context, networks []string)
+	Admit(networks []string)
 }
 
 // requestedNetworks returns the networks in which the container has or awaits an endpoint.
@@ -42,11 +39,11 @@ func (p *pass) confine(f facts) error {
 }
 
 // awaitExit follows an attach, so that the program's first packets to the internet are not dropped.
-func (p *pass) awaitExit(ctx context.Context, adopted bool) {
+func (p *pass) awaitExit(adopted bool) {
 	if p.agent.cfg.Exits == nil || p.c.isAttachment() {
 		return
 	}
 	if !adopted || p.task.ns.Parked() {
-		p.agent.cfg.Exits.Admit(ctx, p.c.requestedNetworks())
+		p.agent.cfg.Exits.Admit(p.c.requestedNetworks())
 	}
 }

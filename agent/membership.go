@@ -87,7 +87,8 @@ func (l requestList) parse(c *events.Container, t labels.Trust, networks []strin
 		return nil, err
 	}
 	for _, r := range l {
-		if asked, _ := r.wish(); r.Source == SourceManual { // The request was validated when it was stored.
+		if r.Source == SourceManual {
+			asked, _ := r.wish() // The request was validated when it was stored.
 			config.Unpublish(asked.Publish)
 		}
 	}

@@ -117,7 +117,8 @@ func TestExitBlocksMacvlan(t *testing.T) {
 	t.Log("Another process removes the exit.")
 	wait.Until(t, "the locks are removed", func() error { return exitlock.Remove(e.home.host.FD) })
 	expectNoTables(t, app)
-	if sendDatagram(app.Do, remoteAddress); e.leaks() == "0" {
+	sendDatagram(app.Do, remoteAddress)
+	if e.leaks() == "0" {
 		t.Error("the app's packets are not counted")
 	}
 }
@@ -152,9 +153,21 @@ func TestExitHoldsBeforeAttach(t *testing.T) {
 	if _, err := e.lock.Expect("late", fmt.Sprintf("/proc/%d/ns/net", testx.Sleeper(t, late)), []string{"proxy", "mail"}); err != nil {
 		t.Fatal(err)
 	}
+	outdated, err := e.lock.Observe()
+	if err != nil {
+		t.Fatal(err)
+	}
 	e.joinOtherBridge(late, 3)
 	e.expectNoLeak("before the agent sees the interface", late)
-	e.applyLocks(spec)
+	wait.Until(t, "the locks are refreshed", e.lock.Refresh)
+	e.expect("the container", late.Do, remoteAddress+":80", "remote "+exitAddress)
+
+	t.Log("A round that has waited for dockerd applies an older observation.")
+	wait.Until(t, "the locks are applied", func() error {
+		applied, _ := e.lock.Applied()
+		spec.Local = applied.Local
+		return e.lock.Apply(spec, outdated)
+	})
 	e.expect("the container", late.Do, remoteAddress+":80", "remote "+exitAddress)
 
 	e.lock.Forget("late")

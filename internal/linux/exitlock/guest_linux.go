@@ -167,7 +167,8 @@ func (gs *guests) find(host *nlx.Conn, wanted map[int]bool, portsOf map[int][]ex
 		}
 		delete(missing, id)
 		g, err := openGuest(path)
-		if failed = errors.Join(failed, err); g != nil {
+		failed = errors.Join(failed, err)
+		if g != nil {
 			g.Namespace, found = id, append(found, g)
 		}
 	}
@@ -230,7 +231,8 @@ func (gs *guests) confine(open []*guest, s exitroute.Spec, h exitroute.Host) err
 			continue
 		}
 		err := gs.tables.remove(g.fd())
-		if errs = append(errs, err); err == nil {
+		errs = append(errs, err)
+		if err == nil {
 			gs.all = slices.DeleteFunc(gs.all, func(other *guest) bool { return other == g })
 		}
 	}
@@ -308,7 +310,8 @@ func (gs *guests) removeStrays() error {
 			continue // No interface of the host leads there.
 		}
 		g, openErr := openGuest(path)
-		if errs = append(errs, openErr); g == nil {
+		errs = append(errs, openErr)
+		if g == nil {
 			continue
 		}
 		if !slices.ContainsFunc(gs.all, func(known *guest) bool { return known.id == g.id }) {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -21,12 +22,15 @@ const minLinkBits = 8
 
 // Observe reads the host's interfaces.
 func (l *Lock) Observe() (exitroute.Host, error) {
+	began := time.Now()
 	h, err := l.readHost()
 	if err != nil {
 		return exitroute.Host{}, err
 	}
 	bridges := bridgesOf(h)
-	return exitroute.Host{Links: h.Links, Bridges: bridges, Ports: portsOf(h, bridges), OnLink: onLinkPrefixes(h), StrictUplinks: l.strictUplinks(h)}, nil
+	return exitroute.Host{
+		ObservedAt: began, Links: h.Links, Bridges: bridges, Ports: portsOf(h, bridges), OnLink: onLinkPrefixes(h), StrictUplinks: l.strictUplinks(h),
+	}, nil
 }
 
 func (l *Lock) readHost() (uplinks.Host, error) {

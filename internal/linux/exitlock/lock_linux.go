@@ -40,9 +40,10 @@ type Lock struct {
 	portsSection *rules.Section
 	hasStale     atomic.Bool // The conntrack table may have entries that contradict applied.
 
-	mu      sync.Mutex // guards the fields below, and serializes the changes to the kernel
-	applied exitroute.Spec
-	host    exitroute.Host // the argument of the last Apply
+	mu      sync.Mutex     // guards the fields below, and serializes the changes to the kernel
+	wanted  exitroute.Spec // the argument of the last Apply
+	applied exitroute.Spec // wanted, with the containers' other addresses
+	host    exitroute.Host // the newest observation that was applied
 	guests  guests
 }
 
@@ -79,6 +80,29 @@ func Remove(namespace int) error {
 func (l *Lock) Apply(s exitroute.Spec, h exitroute.Host) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.host.ObservedAt.After(h.ObservedAt) { // Refresh has seen newer containers.
+		h = l.host
+	}
+	l.wanted = s
+	return l.apply(s, h)
+}
+
+// Refresh repeats the last Apply for the host's present interfaces. Concurrent calls share their work.
+func (l *Lock) Refresh() error {
+	called := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.wanted.Active || l.host.ObservedAt.After(called) {
+		return nil
+	}
+	h, err := l.Observe()
+	if err != nil {
+		return err
+	}
+	return l.apply(l.wanted, h)
+}
+
+func (l *Lock) apply(s exitroute.Spec, h exitroute.Host) error {
 	members, observeErr := l.guests.observe(s, h)
 	defer closeAll(members)
 	s = s.WithGuests(h, descriptions(members))

@@ -2,12 +2,15 @@ package exitroute
 
 import (
 	"net/netip"
+	"time"
 
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // Host describes the node's interfaces.
 type Host struct {
+	ObservedAt time.Time // when the observation began
+
 	Links   []nlx.Link
 	Bridges []Bridge
 	Ports   []Port

@@ -1,7 +1,6 @@
 package exits
 
 import (
-	"context"
 	"fmt"
 
 	"stellar.io/stellar/internal/linux/exitroute"
@@ -25,16 +24,11 @@ func (k *Keeper) Confine(container string, pid int, networks []string) (err erro
 	return err
 }
 
-// Admit implements agent.Exits. Containers that start together share a round. After a failure the container stays
-// blocked, and Run retries.
-func (k *Keeper) Admit(ctx context.Context, networks []string) {
-	if !k.hasExit(networks) {
-		return
-	}
-	before := k.rounds.Load()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.rounds.Load() == before && !k.roundLocked(ctx) {
+// Admit implements agent.Exits. It runs no round, because a round may wait for dockerd, which does not answer while it
+// starts its containers at boot.
+func (k *Keeper) Admit(networks []string) {
+	if k.hasExit(networks) {
+		_ = k.lock.Refresh() // The container stays blocked, and the next round repeats the work and reports its error.
 		k.Changed()
 	}
 }

@@ -84,7 +84,6 @@ type Keeper struct {
 	ipv6    atomic.Pointer[netip.Prefix] // the last valid argument of SetIPv6
 	state   atomic.Pointer[State]        // never nil
 
-	rounds         atomic.Uint64 // counts the rounds that have begun
 	gatewayChanged chan struct{}
 	reported       atomic.Pointer[exitAddresses] // the exit node's last answer to this process
 

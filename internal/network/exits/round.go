@@ -20,11 +20,6 @@ import (
 func (k *Keeper) round(ctx context.Context) (settled bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.roundLocked(ctx)
-}
-
-func (k *Keeper) roundLocked(ctx context.Context) (settled bool) {
-	k.rounds.Add(1)
 	if hasLocks := len(k.current.Networks) > 0; hasLocks && k.reconcile(ctx, false) {
 		return true
 	}
