@@ -147,7 +147,6 @@ func (c *endpointAttach) approveExposure(ctx context.Context, cl *client.Client,
 	return nil
 }
 
-// request reads the flags; the agent judges what they ask for.
 // isAttached reports whether the container has a working endpoint in the network.
 func (c *endpointAttach) isAttached(ctx context.Context, cl *client.Client, container, network string) bool {
 	ref := c.ref(container)
@@ -156,6 +155,7 @@ func (c *endpointAttach) isAttached(ctx context.Context, cl *client.Client, cont
 	return err == nil && e.Up()
 }
 
+// request reads the flags; the agent judges what they ask for.
 func (c *endpointAttach) request(container string) (r api.AttachRequest, err error) {
 	r = api.AttachRequest{Ref: c.ref(container), MAC: c.mac, Hostname: c.hostname, MTU: c.mtu, Publish: strings.Join(c.publish, ",")}
 	r.Ref.Ifname, r.Ref.Network = c.ifname, c.network

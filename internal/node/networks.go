@@ -15,7 +15,6 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/network/networks"
-	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 	"stellar.io/stellar/routes"
@@ -80,9 +79,6 @@ func (n *Node) networkParts(p *parts) *networks.Parts {
 		AwaitExits: p.Exits.Await,
 		ExitProblem: func(network string) string {
 			return diagnose.ExitProblem(&p.Parts, network)
-		},
-		GainedPorts: func(planned []api.PlannedContainer) []api.PortForward {
-			return portadmin.GainedByContainers(&p.Parts, planned)
 		},
 	}
 }

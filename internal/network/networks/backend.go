@@ -44,9 +44,6 @@ type Parts struct {
 	// ExitProblem describes why a network's traffic on this node is blocked, or bypasses the network's exit. It returns ""
 	// if neither is the case. It may be nil.
 	ExitProblem func(network string) string
-	// GainedPorts returns the forwarded ports that will newly lead to containers which this node is about to get. It may
-	// be nil.
-	GainedPorts func([]api.PlannedContainer) []api.PortForward
 }
 
 // Backend implements server.Networks.
