@@ -33,8 +33,8 @@ type DockerNetworkStatus struct {
 type DockerAction string
 
 const (
-	// DockerManage converts each Docker network to a managed network, which takes its addresses from a Stellar network.
-	// A network is skipped if Stellar cannot manage it; see DockerNetworkOutcome.Obstacle.
+	// DockerManage creates or updates each Docker network as a managed network, which takes its addresses from a Stellar
+	// network. It skips an existing plain network, and any other that Stellar cannot manage; see DockerNetworkOutcome.Obstacle.
 	DockerManage DockerAction = "manage"
 	// DockerRelease removes managed networks that no container uses. A network that is marked External is not removed,
 	// but converted to an ordinary Docker network.
@@ -92,13 +92,11 @@ type DockerNetworkOutcome struct {
 	OriginalSubnet netip.Prefix `json:"originalSubnet,omitzero"`
 	// Restarts lists the containers that are restarted in order to replace the network.
 	Restarts []DockerContainer `json:"restarts,omitempty"`
-	// OldRange and NewRange are set by a dry run that would convert the network to Stellar's addresses. OldRange is the
-	// network's current subnet, or Docker's address pool if there is no subnet yet. NewRange is the future subnet, or
-	// the range from which it will be allocated.
+	// OldRange and NewRange are set by a dry run for a network that is about to join the cluster. OldRange is the
+	// network's current subnet, or Docker's address pool if there is no subnet yet. NewRange is the Stellar network's
+	// prefix, or the range from which it will be allocated.
 	OldRange netip.Prefix `json:"oldRange,omitzero"`
 	NewRange netip.Prefix `json:"newRange,omitzero"`
-	// FirewallRules describes the host's firewall rules that match OldRange but would not match NewRange.
-	FirewallRules []string `json:"firewallRules,omitempty"`
 	// UncertainMACs holds fixed MAC addresses that the user may never have chosen, keyed by container name. Such an
 	// address can come from an updater like Watchtower. When the updater recreates a container, it copies the address
 	// that Docker generated and makes it a fixed address.

@@ -37,7 +37,7 @@ func fromDockerOutcome(o api.DockerNetworkOutcome) *stellarv1.DockerNetworkOutco
 	return &stellarv1.DockerNetworkOutcome{
 		Name: text(o.Name), Managed: o.Managed, Changed: o.Changed, Obstacle: text(o.Obstacle), Blocked: text(o.Blocked),
 		Subnet: prefixText(o.Subnet), FormerSubnet: prefixText(o.FormerSubnet), OriginalSubnet: prefixText(o.OriginalSubnet),
-		OldRange: prefixText(o.OldRange), NewRange: prefixText(o.NewRange), FirewallRules: Each(o.FirewallRules, text),
+		OldRange: prefixText(o.OldRange), NewRange: prefixText(o.NewRange),
 		UncertainMacs: o.UncertainMACs, BlockedHint: text(o.BlockedHint),
 		Restarts: Each(o.Restarts, func(c api.DockerContainer) *stellarv1.DockerContainer {
 			return &stellarv1.DockerContainer{Name: text(c.Name), Project: text(c.Project)}
@@ -49,7 +49,7 @@ func toDockerOutcome(m *stellarv1.DockerNetworkOutcome) api.DockerNetworkOutcome
 	return api.DockerNetworkOutcome{
 		Name: m.GetName(), Managed: m.GetManaged(), Changed: m.GetChanged(), Obstacle: m.GetObstacle(), Blocked: m.GetBlocked(),
 		Subnet: prefix(m.GetSubnet()), FormerSubnet: prefix(m.GetFormerSubnet()), OriginalSubnet: prefix(m.GetOriginalSubnet()),
-		OldRange: prefix(m.GetOldRange()), NewRange: prefix(m.GetNewRange()), FirewallRules: m.GetFirewallRules(),
+		OldRange: prefix(m.GetOldRange()), NewRange: prefix(m.GetNewRange()),
 		UncertainMACs: m.GetUncertainMacs(), BlockedHint: m.GetBlockedHint(),
 		Restarts: Each(m.GetRestarts(), func(c *stellarv1.DockerContainer) api.DockerContainer {
 			return api.DockerContainer{Name: c.GetName(), Project: c.GetProject()}

@@ -2339,13 +2339,11 @@ type DockerNetworkOutcome struct {
 	OriginalSubnet string `protobuf:"bytes,8,opt,name=original_subnet,json=originalSubnet,proto3" json:"original_subnet,omitempty"`
 	// The containers that the network's replacement stops and starts.
 	Restarts []*DockerContainer `protobuf:"bytes,9,rep,name=restarts,proto3" json:"restarts,omitempty"`
-	// Set by a dry run that gives a network addresses of Stellar. old_range is the subnet that Docker has given the
-	// network, or else the pool from which Docker would pick it. new_range is subnet, or else the range from which that
-	// subnet will come.
+	// Set by a dry run for a network that is about to join the cluster. old_range is the subnet that Docker has given the
+	// network, or else the pool from which Docker would pick it. new_range is the Stellar network's prefix, or else the
+	// range from which that prefix will come.
 	OldRange string `protobuf:"bytes,10,opt,name=old_range,json=oldRange,proto3" json:"old_range,omitempty"`
 	NewRange string `protobuf:"bytes,11,opt,name=new_range,json=newRange,proto3" json:"new_range,omitempty"`
-	// Descriptions of the host's firewall rules that cover old_range and not new_range.
-	FirewallRules []string `protobuf:"bytes,12,rep,name=firewall_rules,json=firewallRules,proto3" json:"firewall_rules,omitempty"`
 	// By container name, the fixed MAC addresses in a blocked managed network that Docker may have picked.
 	UncertainMacs map[string]string `protobuf:"bytes,13,rep,name=uncertain_macs,json=uncertainMacs,proto3" json:"uncertain_macs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// What the user can do about blocked; may be empty.
@@ -2459,13 +2457,6 @@ func (x *DockerNetworkOutcome) GetNewRange() string {
 		return x.NewRange
 	}
 	return ""
-}
-
-func (x *DockerNetworkOutcome) GetFirewallRules() []string {
-	if x != nil {
-		return x.FirewallRules
-	}
-	return nil
 }
 
 func (x *DockerNetworkOutcome) GetUncertainMacs() map[string]string {
@@ -3363,7 +3354,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\bprogress\x18\x01 \x01(\tR\bprogress\x12<\n" +
 	"\bnetworks\x18\x02 \x03(\v2 .stellar.v1.DockerNetworkOutcomeR\bnetworks\x12\x1a\n" +
 	"\bfailures\x18\x03 \x03(\tR\bfailures\x12\"\n" +
-	"\fplaceholders\x18\x04 \x03(\tR\fplaceholders\"\xd5\x04\n" +
+	"\fplaceholders\x18\x04 \x03(\tR\fplaceholders\"\xc4\x04\n" +
 	"\x14DockerNetworkOutcome\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\amanaged\x18\x02 \x01(\bR\amanaged\x12\x18\n" +
@@ -3376,13 +3367,12 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\brestarts\x18\t \x03(\v2\x1b.stellar.v1.DockerContainerR\brestarts\x12\x1b\n" +
 	"\told_range\x18\n" +
 	" \x01(\tR\boldRange\x12\x1b\n" +
-	"\tnew_range\x18\v \x01(\tR\bnewRange\x12%\n" +
-	"\x0efirewall_rules\x18\f \x03(\tR\rfirewallRules\x12Z\n" +
+	"\tnew_range\x18\v \x01(\tR\bnewRange\x12Z\n" +
 	"\x0euncertain_macs\x18\r \x03(\v23.stellar.v1.DockerNetworkOutcome.UncertainMacsEntryR\runcertainMacs\x12!\n" +
 	"\fblocked_hint\x18\x0e \x01(\tR\vblockedHint\x1a@\n" +
 	"\x12UncertainMacsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\f\x10\rR\x0efirewall_rules\"?\n" +
 	"\x0fDockerContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\"\xde\x02\n" +
