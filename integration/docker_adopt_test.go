@@ -28,8 +28,10 @@ func newAdoptionBed(t *testing.T, packages string) *adoptionBed {
 func TestDockerAdoption(t *testing.T) {
 	t.Parallel()
 	b := newAdoptionBed(t, debianDocker)
+	wantOutput(t, b.checkWithoutDockerd(), 0) // Docker is merely installed.
 	b.doesNoHarm()
 	b.runsDeployScript()
+	b.checkFailsWithoutDockerd()
 }
 
 func (b *adoptionBed) doesNoHarm() {

@@ -24,7 +24,7 @@ import (
 func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.Endpoint) check.Docker {
 	cfg, networks := b.cfg.Containerd, p.Networks.Subnets()
 	facts := check.Docker{Ignored: slices.Contains(cfg.IgnoreNamespaces, dockerstate.Namespace), Blocked: b.blockedDockerPorts(ctx)}
-	facts.Renumberings = b.dockerRenumberings(ctx)
+	facts.Renumberings, facts.WithoutDaemon = b.dockerRenumberings(ctx), b.node.DockerNetworksWithoutDaemon()
 	var relayed []agent.Endpoint
 	for _, e := range endpoints {
 		for _, r := range publish.Ranges(e.DockerPorts) {
@@ -85,8 +85,11 @@ func (b *Backend) dockerRenumberings(ctx context.Context) []firewall.Renumbering
 	return changes
 }
 
-// dockerNetworks lists Docker's networks. It returns nothing if dockerd does not answer in time.
+// dockerNetworks lists Docker's networks. It returns nothing if dockerd is stopped, or does not answer in time.
 func (b *Backend) dockerNetworks(ctx context.Context) []api.DockerNetwork {
+	if dockerstate.NewAPI(b.cfg.Docker.Address).DaemonPID() == "" { // A connection would make systemd start dockerd.
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
 	list, err := b.node.ListDockerNetworks(ctx)

@@ -74,6 +74,7 @@ const (
 	Sidecar            = "sidecar"
 	Discovery          = "discovery"
 	MiddlewareMissing  = "middleware-missing"
+	DockerDown         = "docker-down"
 	DockerIgnored      = "docker-ignored"
 	DockerUnreadable   = "docker-unreadable"
 	DockerHealth       = "docker-health"
@@ -159,7 +160,7 @@ var Order = []string{
 	FormerNode, ServiceStray, ServiceCrashed, ServiceRestarting, ServiceUnhealthy,
 	ExitBypassed, Exit, ExitSilent, ExitDNS,
 	PortForward, PortMasquerade, PortDropped, PortSilent, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
-	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
+	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, DockerDown, NoRuntime, AgentDown,
 	IPv6Host, IPv6Peer, IPv6Container, IPv4Only, HostNames, NameShadowed, NameShared, DockerIgnored,
 	DockerUnreadable, DockerHealth, DockerNetwork, DockerPort, DockerRange, ComposeOverride, ComposeSplit, ServiceCopies, MiddlewareMissing, Discovery, NetworkOverlap, Ptrace, FastPath, Endpoint, NotProbed,
 	Quorum,

@@ -34,6 +34,7 @@ import (
 func CheckProjects(ctx context.Context, cl *client.Client, docker string, report *api.CheckReport) {
 	// Placements fails if the agent is too old or has not joined a cluster. There are then no projects to check.
 	all, _ := cl.Placements(ctx)
+	isDown := reportsDockerDown(*report)
 	var checks []*projectCheck
 	var group errgroup.Group
 	group.SetLimit(4)
@@ -44,7 +45,12 @@ func CheckProjects(ctx context.Context, cl *client.Client, docker string, report
 		shared := project.Of(p, all)
 		k := &projectCheck{cl: cl, docker: docker, own: p, split: shared.Split(), all: all, files: filesOf(p), hazards: compose.RecordedHazards(shared)}
 		checks = append(checks, k)
-		if isDeployed := shared.IsActive() || shared.Split(); isDeployed && k.files != nil {
+		isDeployed := shared.IsActive() || shared.Split()
+		switch {
+		case !isDeployed || k.files == nil:
+		case isDown:
+			k.err = errors.New("dockerd does not run")
+		default:
 			group.Go(func() error { k.err = k.run(ctx); return nil })
 		}
 	}
@@ -67,6 +73,12 @@ func CheckProjects(ctx context.Context, cl *client.Client, docker string, report
 	if len(others) > 0 {
 		report.Notes = append(report.Notes, cause.LimitComposeFiles+strings.Join(others, ", ")+": `stellar check` reads them only on the machine where you type it")
 	}
+}
+
+// reportsDockerDown reports whether the agent has found that this machine's dockerd does not run. The check must then run
+// no docker command. Even `docker compose config` connects to Docker's socket, and systemd then starts dockerd.
+func reportsDockerDown(report api.CheckReport) bool {
+	return slices.ContainsFunc(report.Items, func(f api.CheckFinding) bool { return f.Code == cause.DockerDown && f.Subject == report.Node })
 }
 
 // projectCheck holds the inputs and results of checking one compose project.

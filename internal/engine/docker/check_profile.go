@@ -21,7 +21,7 @@ import (
 // whose other services are placed by profiles. To remove the second copy is not enough there, because the next plain
 // `docker compose up` starts that copy again. `docker` is the path of the docker program, or "" if Docker is not installed.
 func AdviseProfiles(ctx context.Context, cl *client.Client, docker string, report *api.CheckReport) {
-	if docker == "" {
+	if docker == "" || reportsDockerDown(*report) {
 		return
 	}
 	all, _ := cl.Placements(ctx) // Without placements, the agent's fixes stay.

@@ -1,0 +1,4 @@
+package node
+
+// DockerNetworksWithoutDaemon implements diagnose.Node.
+func (n *Node) DockerNetworksWithoutDaemon() []string { return n.docker.NetworksWithoutDaemon() }
