@@ -70,7 +70,7 @@ nav:
           - Dependencies: dependencies.md
       - Mechanisms:
           - Attaching containers: internals/containers.md
-          - Placement and conversion: internals/projects.md
+          - Placement and Docker's networks: internals/projects.md
           - Networks and ports: internals/networks.md
           - The namespace of an external service: internals/external-services.md
           - The DNS server: internals/dns.md

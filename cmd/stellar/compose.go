@@ -26,9 +26,8 @@ func (a *app) composeCommand() *cobra.Command {
 		Long: "Runs `docker compose` or `nerdctl compose`, with all of its commands and flags, and creates a\n" +
 			"Stellar network for each network in the file. The file is not modified. A new project uses\n" +
 			"nerdctl if that is installed, and else Docker.\n\n" +
-			"With Docker, the first `up` of a running project gives its networks new addresses, which\n" +
-			"restarts their containers once. On a terminal it asks first, and `up --dry-run` lists them.\n" +
-			"To avoid the restart, first type `stellar docker connect NETWORK`. With nerdctl, the first `up`\n" +
+			"With Docker, `up` connects the networks that exist, which restarts nothing. A new network gets\n" +
+			"Stellar's addresses, unless a firewall rule names Docker's. With nerdctl, the first `up`\n" +
 			"recreates the containers. Later, `up` restarts a container if its service or network has changed.\n\n" +
 			"Each machine remembers the services that you have named there. Once a project is on several\n" +
 			"machines, a command without names acts on this machine's services. Stellar adds these flags:\n\n" +

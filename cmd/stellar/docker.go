@@ -17,8 +17,8 @@ import (
 func (a *app) dockerCommand() *cobra.Command {
 	cmd := group("docker", "Connect, list and revert Docker networks",
 		"`connect` adds a running Docker network to the cluster, and changes nothing in Docker.\n"+
-			"`stellar compose up` instead converts a project's networks where it can, so that they have the\n"+
-			"cluster's addresses. `revert` undoes both.")
+			"`stellar compose up` connects a project's existing networks too, and creates the new ones with\n"+
+			"the cluster's addresses. `revert` undoes both.")
 	cmd.AddCommand(a.dockerConnectCommand(), a.dockerDisconnectCommand(), a.dockerListCommand(), a.dockerRevertCommand())
 	return cmd
 }
