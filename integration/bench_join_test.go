@@ -35,7 +35,7 @@ func bareNodes(b testing.TB, count int, flags ...string) []*node {
 		b.Cleanup(func() { os.RemoveAll(dir) })
 		n := &node{
 			t: b, name: fmt.Sprintf("n%02d", i), host: lan.Hosts[i], outside: lan.Outside, dir: dir, log: filepath.Join(dir, "agent.log"),
-			containerd: &testx.Containerd{Address: filepath.Join(dir, "none.sock")}, flags: flags,
+			containerd: &testx.Containerd{Address: filepath.Join(dir, "none.sock")}, flags: flags, trustsSwitch: true,
 		}
 		b.Cleanup(func() { n.stopAgent(syscall.SIGTERM) })
 		nodes[i] = n

@@ -137,11 +137,17 @@ func dockerGuests(home *dockerBed, server *machine) {
 		return err
 	})
 	home.docker("run", "-d", "--name", "guest", testx.BusyboxName, "sleep", "1000")
+	if out := home.docker("exec", "guest", "sh", "-ec", `ping -c1 -W1 $0 >/dev/null || echo dropped`, open); out != "dropped" {
+		home.t.Errorf("a container of Docker alone reaches the default network of a new cluster: %s", out)
+	}
+	server.cli("network", "set", "default", "--allow-from", "private")
+	server.followed("default")
 	if out := home.docker("exec", "guest", "sh", "-ec", `ping -c1 -W10 $0 >/dev/null; ping -c1 -W1 $1 >/dev/null || echo dropped`, open, closed); out != "dropped" {
 		home.t.Errorf("a container of Docker alone reaches the internal network: %s", out)
 	}
 	home.silent("shop-app-1", closed)
 	home.docker("rm", "-f", "guest")
+	server.cli("network", "set", "default", "--allow-from", "none")
 }
 
 // dockerOverride checks that a plain `docker compose up` keeps a service in its connected network, with or without the

@@ -158,7 +158,7 @@ func TestWebCluster(t *testing.T) {
 	c.server.serve("proxy", "publish", "80:80,443:443")
 	c.pi.serve("grafana", "network", "monitoring", "publish", "private:3000:3000")
 	first, second := c.pi.serve("web-1", "service", "web"), c.shed.serve("web-2", "service", "web", "publish", "8081:80")
-	p.shows("tbody tr", "default, private, proxy on server, web-2 on shed", "monitoring, 192.168.1.0/24, grafana on pi",
+	p.shows("tbody tr", "default, none, proxy on server, web-2 on shed", "monitoring, 192.168.1.0/24, grafana on pi",
 		"shop-back, internal, none, shop-db-1 on home, shop-app-1 on home", "default, shop-front, tcp/80", "monitoring, default, all")
 	p.open("ports")
 	p.shows("tbody tr", "443/tcp, server, proxy, unrestricted", "8080/tcp, home, NAT, shop-app-1, shop-front", "3000/tcp, pi, grafana, private", "8081/tcp, shed, "+second.Address+":80")
