@@ -68,7 +68,7 @@ services:
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	proxy := api.DockerNetworkOutcome{Name: "proxy", Managed: true, Subnet: proxyRange}
-	if got, _ = trustWarnings(settingsOfProject(project), []api.DockerNetworkOutcome{created, proxy}); len(got) > 0 {
+	if got, _ := trustWarnings(settingsOfProject(project), []api.DockerNetworkOutcome{created, proxy}); len(got) > 0 {
 		t.Errorf("the variable covers the network proxy, but there are warnings: %q", got)
 	}
 }
