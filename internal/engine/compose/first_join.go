@@ -30,7 +30,7 @@ func (s *LocalServices) releaseOldCopies(d *decision, named []string) error {
 			d.change.Remove = append(d.change.Remove, without([]string{name}, named)...)
 		case runsThere:
 			return api.Errorf(api.CodeConflict, "service %s runs both here and on %s, each with its own data; nothing was changed", name, home).
-				WithHint(fmt.Sprintf("type `stellar compose down %s` on the machine whose copy you do not need, and repeat this command; to keep both copies, name %[1]s in this command", name))
+				WithHint(fmt.Sprintf("type `stellar compose down %s` on the machine whose copy you do not need, and repeat this command; to keep both copies, add %[1]s to this command", name))
 		}
 	}
 	return nil

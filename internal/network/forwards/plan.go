@@ -183,7 +183,7 @@ func hidesClients(c Container, delivery portforward.Delivery) bool {
 func MasqueradeFinding(t ipam.PortTarget) cause.Finding {
 	message := t.String() + " would see a private address in place of each visitor's"
 	if !t.External {
-		message += ", because its replies do not return through that node, as with macvlan or a VPN"
+		message += ", because its default route bypasses its host, as with macvlan or a VPN"
 	}
 	return cause.Finding{Code: cause.PortMasquerade, Message: message}
 }

@@ -31,7 +31,7 @@ func (c cluster) withFix(r forwards.Route, start string) cause.Finding {
 }
 
 // masqueradeAdvice precedes each suggestion of --masquerade.
-const masqueradeAdvice = "switch off each setting of the target that trusts private addresses"
+const masqueradeAdvice = "make sure that the target's program does not trust private addresses"
 
 // explainMissingTarget extends the finding about a port that leads nowhere by the running targets of the port's name. Its
 // fix starts the pinned target, or pins the port to one of the others.
