@@ -145,6 +145,24 @@ func (n *node) awaitPort(port, targetNode, code string) {
 	})
 }
 
+// awaitFix waits until `stellar check` has a finding with the code, among any others, and returns its fix.
+func (n *node) awaitFix(code string) (fix string) {
+	n.t.Helper()
+	n.eventually("check on "+n.name+" finds "+code, func() error {
+		out, _ := n.run("check", "-o", "json") // Findings make the command fail.
+		var report api.CheckReport
+		err := json.Unmarshal([]byte(out), &report)
+		for _, f := range report.Items {
+			if f.Code == code {
+				fix = f.Mend
+				return nil
+			}
+		}
+		return errors.Join(err, errors.New(out))
+	})
+	return fix
+}
+
 // echoSession is an open connection to a program that repeats lines.
 type echoSession struct {
 	io.Writer

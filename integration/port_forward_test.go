@@ -304,7 +304,7 @@ func hidesNoVisitor(server, home *machine, client visitor) {
 	server.awaitPort(server.name+" 8012/udp", home.name, cause.PortMasquerade)
 	client.getsNothing("udp", "192.0.2.1:8012")
 	server.refuses(7, "add --masquerade", "port", "add", "8013/udp", "tunnelled:7000", "--yes")
-	fix := home.awaitFinding(cause.PortMasquerade, "container tunnelled").Mend
+	fix := home.awaitFix(cause.PortMasquerade)
 	server.forward(strings.Fields(strings.Split(fix, "`")[1])[3:]...)
 	server.eventually("the masqueraded port answers", func() error { _, err := client.ask("udp", "192.0.2.1:8012"); return err })
 	server.wantListed(`"hidesClients": true`, "port", "ls", "-o", "json")

@@ -22,7 +22,7 @@ func (c cluster) withFix(r forwards.Route, start string) cause.Finding {
 	case found.Code == cause.PortMasquerade:
 		f := describe(r)
 		f.AllowFrom, f.Masquerade = "", true
-		found.Message = "the port is closed, because " + found.Message
+		found.Message = "the port is closed: " + found.Message
 		found.Mend = masqueradeAdvice + ", and then " + c.typeOnServer(r.Node, AddCommand(f))
 	case r.Machine.ID == "":
 		return c.explainMissingTarget(r.PortForward, found, start)

@@ -72,7 +72,7 @@ func TestClosedPortNamesItsCause(t *testing.T) {
 		},
 		{
 			name: "hidden visitors", commands: []ipam.Command{nas}, hosts: []string{"home external proxy"},
-			message: "the port is closed, because external service traefik on node home would see " + hidden,
+			message: "the port is closed: external service traefik on node home would see " + hidden,
 			fix:     masqueradeAdvice + ", and then " + addProxyPort + "proxy --node server --masquerade`",
 		},
 		{
