@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
 
@@ -47,7 +48,8 @@ func (c *Compose) warnOfTrustedRanges(j *joining) {
 func operatorMayCreate(networks []compose.Network, name string) bool {
 	return slices.ContainsFunc(networks, func(n compose.Network) bool {
 		hasChosenName := n.External || n.Named
-		return n.Name == name && hasChosenName && n.Owner == ""
+		hasNoOwner := n.Owner == "" || project.IsPlaceholder(n.Owner)
+		return n.Name == name && hasChosenName && hasNoOwner
 	})
 }
 
