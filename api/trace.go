@@ -153,6 +153,9 @@ type TraceSide struct {
 	Asked      bool
 	// Static: NextHopMAC was set by hand.
 	Static bool
+	// Masqueraded is true if the packets leave Local by Docker's bridge, and so arrive with the host's address. An
+	// older agent leaves it false.
+	Masqueraded bool
 	// Counters are packets that have passed, in the order of Leave.
 	Counters []TraceCounter
 	Probe    *TraceProbe

@@ -157,6 +157,14 @@ func (w *tracing) specs() (here, there api.TraceSideSpec) {
 	return here, there
 }
 
+// sourceHost returns the source's host, with the address that it has towards the destination.
+func (w *tracing) sourceHost() api.TraceEnd {
+	ofHost := *w
+	ofHost.from.TraceEnd = api.TraceEnd{Kind: api.TraceHost, Node: w.from.Node, Address: w.from.ip}
+	w.p.View(ofHost.placeHosts)
+	return ofHost.from.TraceEnd
+}
+
 func (w *tracing) run(ctx context.Context, probe bool) (api.Trace, error) {
 	askHere, askThere := w.specs()
 	here, err := w.ask(ctx, w.from, askHere)
@@ -167,6 +175,9 @@ func (w *tracing) run(ctx context.Context, probe bool) (api.Trace, error) {
 	var silent *trace.Silence
 	if w.to.Kind != api.TraceOutside {
 		askThere.ArrivalMAC = here.NextHopMAC
+		if here.Masqueraded && w.to.Node != w.from.Node {
+			askThere.Remote = w.sourceHost()
+		}
 		side, err := w.ask(ctx, w.to, askThere)
 		if err != nil {
 			silent = w.silence(ctx, err)

@@ -125,7 +125,8 @@ func ToTraceSideSpec(m *stellarv1.TraceSideRequest) api.TraceSideSpec {
 func FromTraceSide(s api.TraceSide) *stellarv1.TraceSideResponse {
 	return &stellarv1.TraceSideResponse{
 		Node: text(s.Node), Leave: Each(s.Leave, fromHop), Enter: Each(s.Enter, fromHop), Macs: s.MACs, NextHopMac: s.NextHopMAC, Answers: s.Answers,
-		Asked: s.Asked, Static: s.Static, Probe: fromProbe(s.Probe), Port: fromOptionalHop(s.Port), Answer: fromTraceAnswer(s.Answer),
+		Masqueraded: s.Masqueraded,
+		Asked:       s.Asked, Static: s.Static, Probe: fromProbe(s.Probe), Port: fromOptionalHop(s.Port), Answer: fromTraceAnswer(s.Answer),
 		Counters: Each(s.Counters, func(c api.TraceCounter) *stellarv1.TraceCounter {
 			return &stellarv1.TraceCounter{Name: text(c.Name), Leave: c.Leave, Enter: c.Enter}
 		}),
@@ -136,7 +137,8 @@ func FromTraceSide(s api.TraceSide) *stellarv1.TraceSideResponse {
 func ToTraceSide(m *stellarv1.TraceSideResponse) api.TraceSide {
 	return api.TraceSide{
 		Node: m.GetNode(), Leave: Each(m.GetLeave(), toHop), Enter: Each(m.GetEnter(), toHop), MACs: m.GetMacs(), NextHopMAC: m.GetNextHopMac(),
-		Answers: m.GetAnswers(), Asked: m.GetAsked(), Static: m.GetStatic(), Probe: toProbe(m.GetProbe()), Port: toOptionalHop(m.GetPort()),
+		Masqueraded: m.GetMasqueraded(),
+		Answers:     m.GetAnswers(), Asked: m.GetAsked(), Static: m.GetStatic(), Probe: toProbe(m.GetProbe()), Port: toOptionalHop(m.GetPort()),
 		Answer: toTraceAnswer(m.GetAnswer()),
 		Counters: Each(m.GetCounters(), func(c *stellarv1.TraceCounter) api.TraceCounter {
 			return api.TraceCounter{Name: c.GetName(), Leave: c.GetLeave(), Enter: c.GetEnter()}

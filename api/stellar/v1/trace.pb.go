@@ -718,7 +718,9 @@ type TraceSideResponse struct {
 	// The result of connect, or whether the answering container listens on the port. Earlier releases omit it.
 	Port *TraceHop `protobuf:"bytes,11,opt,name=port,proto3" json:"port,omitempty"`
 	// The result of resolve. It is missing if the resolver has not answered.
-	Answer        *TraceAnswer `protobuf:"bytes,12,opt,name=answer,proto3" json:"answer,omitempty"`
+	Answer *TraceAnswer `protobuf:"bytes,12,opt,name=answer,proto3" json:"answer,omitempty"`
+	// The packets leave the container by Docker's bridge, and so arrive with the host's address. Earlier releases omit it.
+	Masqueraded   bool `protobuf:"varint,13,opt,name=masqueraded,proto3" json:"masqueraded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -835,6 +837,13 @@ func (x *TraceSideResponse) GetAnswer() *TraceAnswer {
 		return x.Answer
 	}
 	return nil
+}
+
+func (x *TraceSideResponse) GetMasqueraded() bool {
+	if x != nil {
+		return x.Masqueraded
+	}
+	return false
 }
 
 // What a container's resolver answers for a name.
@@ -1037,7 +1046,7 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\bexternal\x18\n" +
 	" \x01(\bR\bexternal\x12\x12\n" +
 	"\x04exit\x18\v \x01(\bR\x04exit\x12\x18\n" +
-	"\aresolve\x18\f \x01(\tR\aresolve\"\xbc\x03\n" +
+	"\aresolve\x18\f \x01(\tR\aresolve\"\xde\x03\n" +
 	"\x11TraceSideResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\x05leave\x18\x02 \x03(\v2\x14.stellar.v1.TraceHopR\x05leave\x12*\n" +
@@ -1052,7 +1061,8 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x05probe\x18\n" +
 	" \x01(\v2\x16.stellar.v1.TraceProbeR\x05probe\x12(\n" +
 	"\x04port\x18\v \x01(\v2\x14.stellar.v1.TraceHopR\x04port\x12/\n" +
-	"\x06answer\x18\f \x01(\v2\x17.stellar.v1.TraceAnswerR\x06answer\"\x92\x01\n" +
+	"\x06answer\x18\f \x01(\v2\x17.stellar.v1.TraceAnswerR\x06answer\x12 \n" +
+	"\vmasqueraded\x18\r \x01(\bR\vmasqueraded\"\x92\x01\n" +
 	"\vTraceAnswer\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x1e\n" +
 	"\n" +

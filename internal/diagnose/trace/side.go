@@ -11,6 +11,7 @@ func Side(f *Facts) *api.TraceSide {
 	s := &api.TraceSide{
 		Node: f.Node, Leave: Leave(f), Enter: append(Enter(f), Names(f)...), MACs: f.Host.MACs,
 		NextHopMAC: f.Host.Hop.MAC, Static: f.Host.Hop.Permanent, Answers: f.Host.Answers, Asked: f.Host.Asked,
+		Masqueraded: !f.Answering && f.Lease.IsValid() && f.ConnectedAddress.IsValid(),
 	}
 	if f.Endpoint.Known && !f.Endpoint.Up { // it has no link and no route, so each other hop would name a false cause
 		p := &path{f: f}
