@@ -137,6 +137,14 @@ func TestExitHoldsWithoutAgent(t *testing.T) {
 	e.expectNoLeak("on a shared bridge", started)
 	e.expect("the known neighbour", neighbour.Do, remoteAddress+":80", "remote "+homeAddress)
 
+	t.Log("The agent starts, and dockerd has not yet named the container's other network.")
+	e.leaks() // The neighbour has used the home's address.
+	const newBridge = "br-aaaaaaaaaaaa"
+	e.home.host.Run(t, "sh", "-ec", "ip link add "+newBridge+" up type bridge; ip link add veth2000000 up master "+newBridge+" type veth peer name eth0 netns "+started.Name)
+	e.applyLocks(spec)
+	e.expectNoLeak("beside an unidentified bridge", started)
+
+	spec.DirectBridges = append(spec.DirectBridges, newBridge)
 	e.applyLocks(spec)
 	e.expect("the identified container", started.Do, remoteAddress+":80", "remote "+homeAddress)
 }

@@ -110,21 +110,34 @@ func (l *Lock) apply(s exitroute.Spec, h exitroute.Host) error {
 	return errors.Join(observeErr, hostErr, l.guests.confine(members, s, h))
 }
 
-// applyToHost writes the nftables tables first and removes them last, because they exempt the replies of published ports
-// from the routing rules.
+// applyToHost opens the ports of shared bridges last, because a container's port may open only once the locks match the
+// container's addresses.
 func (l *Lock) applyToHost(s exitroute.Spec, h exitroute.Host) error {
-	var portsErr, tablesErr error
-	if len(s.SharedBridges) > 0 {
+	mayHavePortsTable := !l.applied.Active || len(l.applied.SharedBridges) > 0
+	locksErr := l.applyLocks(s, h)
+	var portsErr error
+	switch {
+	case len(s.SharedBridges) > 0:
 		portsErr = l.portsSection.Sync(noderules.ExitPortsTable(s))
+	case mayHavePortsTable:
+		portsErr = l.portsSection.Remove()
 	}
 	if portsErr != nil {
+		portsErr = fmt.Errorf("nftables table bridge %s: %w", layout.ExitTable, portsErr)
 		s.SharedBridges = nil // Without the marks, no container on these bridges would have internet access.
+		locksErr = l.applyLocks(s, h)
 	}
+	return errors.Join(locksErr, portsErr, l.forgetStale(s, h))
+}
+
+// applyLocks writes the nftables tables first and removes them last, because they exempt the replies of published ports
+// from the routing rules.
+func (l *Lock) applyLocks(s exitroute.Spec, h exitroute.Host) error {
 	if s.Active && !reflect.DeepEqual(s, l.applied) {
 		l.hasStale.Store(true)
 	}
-	mayHavePortsTable := !l.applied.Active || len(l.applied.SharedBridges) > 0
 	l.applied, l.host = s, h
+	var tablesErr error
 	if s.Active {
 		tablesErr = l.section.Sync(noderules.ExitTables(s, l.hasIPv6))
 	}
@@ -132,13 +145,10 @@ func (l *Lock) applyToHost(s exitroute.Spec, h exitroute.Host) error {
 	if !s.Active {
 		tablesErr = l.section.Remove()
 	}
-	if len(s.SharedBridges) == 0 && mayHavePortsTable {
-		portsErr = errors.Join(portsErr, l.portsSection.Remove())
-	}
-	if tablesErr = errors.Join(tablesErr, portsErr); tablesErr != nil {
+	if tablesErr != nil {
 		tablesErr = fmt.Errorf("nftables table %s: %w", layout.ExitTable, tablesErr)
 	}
-	return errors.Join(tablesErr, routingErr, l.forgetStale(s, h))
+	return errors.Join(tablesErr, routingErr)
 }
 
 // Applied returns the argument of the last Apply, extended by the containers' other addresses. complete is false if a

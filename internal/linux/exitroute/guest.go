@@ -66,10 +66,15 @@ func (s Spec) WithGuests(h Host, guests []Guest) Spec {
 		}
 		extended.addSources(s, g)
 	}
-	namespaces := s.GuestNamespaces(h)
+	mayBeGuest := map[int]bool{} // A bridge that the agent has not identified may turn out to have an exit.
 	for _, p := range h.Ports {
-		_, isGuest := namespaces[p.Namespace]
-		if slices.Contains(s.SharedBridges, p.Bridge) && (!isGuest || covered[p.Index]) {
+		isUnidentified := p.Bridge != "" && !slices.Contains(s.DirectBridges, p.Bridge)
+		if isUnidentified || s.treatmentOf(p) != Direct {
+			mayBeGuest[p.Namespace] = true
+		}
+	}
+	for _, p := range h.Ports {
+		if slices.Contains(s.SharedBridges, p.Bridge) && (!mayBeGuest[p.Namespace] || covered[p.Index]) {
 			extended.KnownPorts = append(extended.KnownPorts, p.Name)
 		}
 	}
