@@ -22,13 +22,14 @@ func TestJoinOpensNothingToPlainContainers(t *testing.T) {
 	home.takes("relay", cabin.node)
 	machines, inCluster := []*dockerBed{server, home, cabin}, map[*dockerBed]string{}
 	for _, m := range machines {
+		// The machine has only one subnet so far.
+		inCluster[m] = netip.MustParsePrefix(server.subnetOf(m.name)).Addr().Next().String() + ":8080"
 		m.startsServer("photos", "--publish", "8080:80")
 		m.docker("network", "create", "apps")
 		m.startsServer("member", "--network", "apps")
 		m.startsServer("declining", "--network", "apps", "--label", "stellar.io/network=false")
 		m.startsServer("plain")
 		p.stellarDocker(m, "connect", "apps", "--yes")
-		inCluster[m] = netip.MustParsePrefix(server.subnetOf(m.name)).Addr().Next().String() + ":8080"
 	}
 	check := func(from *dockerBed) {
 		t.Helper()
@@ -47,10 +48,10 @@ func TestJoinOpensNothingToPlainContainers(t *testing.T) {
 	}
 
 	t.Log("a forwarded port is open to every visitor")
-	home.docker("rename", "member", "blog")
-	home.startsServer("member", "--network", "apps")
+	home.startsServer("blog", "--network", "apps")
+	server.awaitName("blog")
 	server.eventually("the port is added", func() error { _, err := server.run("port", "add", "8081", "blog:80", "--yes"); return err })
-	server.fetches("plain", "192.0.2.1:8081", "member@"+home.name)
+	server.fetches("plain", "192.0.2.1:8081", "blog@"+home.name)
 
 	t.Log("without the agent, and after a reboot")
 	if err := server.stopAgent(syscall.SIGTERM); err != nil {
