@@ -32,8 +32,9 @@ func TestDockerAdoptionWithNewDocker(t *testing.T) {
 	const file = composeServer + "services: {app: {<<: *server}}\n"
 	running, fresh := b.project("running", file), b.project("unborn", file)
 	running.plain("up", "-d")
-	for name, project := range map[string]*composeDir{"running": running, "unborn": fresh} {
-		wantOutput(t, project.try("up", "-d"), 0, "is connected in place", "IPv6")
+	wantOutput(t, running.try("up", "-d"), 0, "is connected in place, because it already exists")
+	wantOutput(t, fresh.try("up", "-d"), 0, "is connected in place", "IPv6")
+	for _, name := range []string{"running", "unborn"} {
 		if out := b.docker("exec", name+"-app-1", "ip", "-6", "route"); !strings.Contains(out, "default") {
 			t.Errorf("project %s has lost IPv6: %s", name, out)
 		}
