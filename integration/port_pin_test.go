@@ -88,10 +88,14 @@ func (l pinLab) namesakeWaitsForPin() {
 	server.refuses(2, "--pin is empty", "port", "add", "2201", "site:7000", "--pin", "")
 
 	home.typeCtr("ctr task kill -s KILL " + blue)
-	fix := home.awaitFix(cause.PortForward)
-	if onListener := server.awaitFix(cause.PortForward); onListener != fix {
-		server.t.Errorf("the listener's fix is %q, but the other machine's is %q", onListener, fix)
+	listed := server.name + " 2201/tcp"
+	home.awaitPort(listed, "", cause.PortForward)
+	server.awaitPort(listed, "", cause.PortForward)
+	ports, err := server.forwardedPorts()
+	if err != nil {
+		server.t.Fatal(err)
 	}
+	fix := ports[listed].Problem.Mend
 	l.client.getsNothing("tcp", "192.0.2.1:2201")
 	_, start, _ := strings.Cut(fix, "to start the target, type on node "+home.name+": `")
 	home.typeCtr(strings.TrimSuffix(start, "`"))
