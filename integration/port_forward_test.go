@@ -307,7 +307,9 @@ func hidesNoVisitor(server, home *machine, client visitor) {
 	fix := home.awaitFix(cause.PortMasquerade)
 	server.forward(strings.Fields(strings.Split(fix, "`")[1])[3:]...)
 	server.eventually("the masqueraded port answers", func() error { _, err := client.ask("udp", "192.0.2.1:8012"); return err })
-	server.wantListed(`"hidesClients": true`, "port", "ls", "-o", "json")
+	if ports, err := server.forwardedPorts(); err != nil || !ports[server.name+" 8012/udp"].HidesClients {
+		server.t.Errorf("port ls does not say that the port hides its visitors: %v, %+v", err, ports)
+	}
 	for _, port := range []string{"8010", "8011", "8012/udp"} {
 		server.cli("port", "rm", port)
 	}
