@@ -33,6 +33,18 @@ type managedLookup interface {
 	ManagedNetwork(name string) (string, error)
 }
 
+// seemsManaged reports, without asking dockerd or the kernel, whether one of a container's Docker networks is managed.
+func (a *Agent) seemsManaged(c *events.Container) bool {
+	lookup, ok := a.cfg.Networks.(managedLookup)
+	if !ok || c.Docker == nil {
+		return false
+	}
+	return slices.ContainsFunc(c.Docker.Networks, func(name string) bool {
+		network, err := lookup.ManagedNetwork(name)
+		return err == nil && network != ""
+	})
+}
+
 // DockerLink records that a container is in a Stellar network because it has joined a Docker network. Two kinds of
 // Docker networks have this effect. A managed network was created by the agent and uses the Stellar network's
 // addresses. A connected network is an ordinary Docker network whose containers get an additional interface from

@@ -19,10 +19,12 @@ import (
 type dockerKernel struct {
 	*fakeKernel
 	disturbed atomic.Bool
-	noBridges atomic.Bool // dockerd has not started since the boot
+	noBridges atomic.Bool   // dockerd has not started since the boot
+	delay     time.Duration // how long a lookup of a Docker network takes
 }
 
 func (k *dockerKernel) DockerNetwork(context.Context, string) (string, error) {
+	time.Sleep(k.delay)
 	if k.noBridges.Load() {
 		return "", nil
 	}
