@@ -49,7 +49,7 @@ func (b *builder) protectTunnelledHosts() []rules.Rule {
 		rule("pass packets from managed bridges", b.fromManagedBridge(), rules.Return()),
 		rule("pass packets from peers and WireGuard clients", in(b.Tunnel), rules.Return()),
 		rule("pass replies", reply(), rules.Return()),
-		rule("pass connections to forwarded ports", translated(), rules.Return()),
+		rule("pass translated connections", translated(), rules.Return()),
 		rule("pass packets from the foreign interfaces of this node's containers", b.fromForeignLink(), rules.Return()),
 		rule("drop requests from outside Stellar's networks", deny())))
 }

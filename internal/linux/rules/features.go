@@ -135,7 +135,7 @@ func trialTable(family Family, expressions ...Expr) Table {
 // and chain types that are built into the nf_tables module.
 func coreTable() Table {
 	table := trialTable(INet,
-		slices.Concat(IsIP(), FromEthernet(), NotForHost(), InGroup.Has(1), OutGroup.Has(1), DestPort.Between(1, 2), SetMark(1), Accept()),
+		slices.Concat(IsIP(), FromEthernet(), ToLinkType(unix.ARPHRD_ETHER), NotForHost(), InGroup.Has(1), OutGroup.Has(1), DestPort.Between(1, 2), SetMark(1), Accept()),
 		In("names", InName, OutName), In("ranges", Source, Protocol), Refresh("recent", Source))
 	table.Sets = []Set{
 		{Name: "names", Key: []Type{Ifname, Ifname}},
