@@ -1,4 +1,4 @@
-//go:build faults || release
+//go:build release
 
 package integration
 

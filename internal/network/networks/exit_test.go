@@ -46,7 +46,8 @@ func TestReviewExit(t *testing.T) {
 	t.Parallel()
 	exit := func(network, node string) ipam.Command { return ipam.SetNetwork{Name: network, Exit: &node} }
 	port := func(node string) ipam.Command {
-		return ipam.AddPortForward{ListenPort: ipam.ListenPort{Node: node, Protocol: ipam.ProtocolTCP, Port: 25, Count: 1}, Network: "mail", Target: "smtp", TargetPort: 25}
+		add := ipam.AddPortForward{ListenPort: ipam.ListenPort{Node: node, Protocol: ipam.ProtocolTCP, Port: 25, Count: 1}, Network: "mail", Target: "smtp", TargetPort: 25}
+		return ipam.AddPinnedPortForward{Add: add, Pin: ipam.PortTarget{Node: "home", Name: "smtp", Namespace: ipam.DefaultNamespace}}
 	}
 	older := []ipam.Command{
 		ipam.RegisterNode{Node: exitNodeID(5), Name: "attic", Mode: ipam.ModeBridge, Version: "1.0 (level 5)"},
