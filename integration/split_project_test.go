@@ -125,7 +125,6 @@ func liveSplitProject(t *testing.T, dockerAtHome bool) {
 		t.Errorf("the last down has lost settings:\n%s", kept)
 	}
 	cloud.cli("network", "rm", "--yes", "shop-back")
-	cloud.compose("down")
 	if left := cloud.projectNetworks("shop"); len(left) > 0 {
 		t.Errorf("the networks %v remain", left)
 	}

@@ -19,7 +19,15 @@ func (b *Backend) RemoveNetwork(ctx context.Context, name string, force bool) er
 	if err != nil {
 		return err
 	}
-	err = p.Propose(ctx, ipam.RemoveNetwork{Name: name, Force: force})
+	// A split project keeps its unused networks only for the sake of a network in which it has a subnet. That may be this
+	// network, and a DownProject without networks deletes those that nothing keeps any longer.
+	var cleanUp []ipam.Command
+	p.View(func(s *ipam.State) {
+		if n, _ := s.Network(name); n.Project.Name != "" {
+			cleanUp = append(cleanUp, ipam.DownProject{Node: b.ID, Project: n.Project.Name})
+		}
+	})
+	err = p.Propose(ctx, ipam.RemoveNetwork{Name: name, Force: force}, cleanUp...)
 	if !errors.Is(err, ipam.ErrNetworkInUse) {
 		return explain(err, name)
 	}
