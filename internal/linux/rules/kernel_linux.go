@@ -56,7 +56,7 @@ func (k *Keeper) HasChain(family Family, table, chain string) (has bool, err err
 // read asks the kernel for the section. That takes several requests, and one fails if another
 // program deletes a table in between: then it starts again. The keeper's lock is held.
 func (s *Section) read() (*state, error) {
-	for range writeTries {
+	for attempt := range writeTries {
 		st := newState()
 		before, err := s.keeper.generation()
 		if lacksNFTables(err) {
@@ -69,7 +69,9 @@ func (s *Section) read() (*state, error) {
 		if readErr == nil {
 			return st, nil
 		}
-		if after, err := s.keeper.generation(); err != nil || after == before {
+		// A table with the flag owner vanishes with its program, which does not change the generation. So the first
+		// failure is always repeated.
+		if after, err := s.keeper.generation(); err != nil || after == before && attempt > 0 {
 			return nil, readErr
 		}
 	}
