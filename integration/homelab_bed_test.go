@@ -142,8 +142,10 @@ func (h *fullHomelab) addWildcardRecord() {
 // splitCodeProject starts git at home and its runner in the attic, and forwards a port to git for one client.
 func (h *fullHomelab) splitCodeProject() {
 	h.home.saveProject("code", gitProject)
-	h.home.types("cd ~/code && stellar compose up -d git")
-	// The ufw rule for the host's program names Docker's range, which does not contain the managed network.
+	// The ufw rule for the host's program names Docker's range. While it exists, a new network is connected, so the user
+	// writes it only afterwards. It then misses the managed network.
+	const rule = "allow from 172.16.0.0/12 to any port 8123 proto tcp"
+	h.home.types("sudo ufw delete "+rule, "cd ~/code && stellar compose up -d git", "sudo ufw "+rule)
 	h.home.types("sudo " + h.home.awaitFinding(cause.DockerRange, "code_default").Mend)
 	h.attic.saveProject("code", gitProject)
 	h.attic.types("cd ~/code && stellar compose up -d --join runner")
