@@ -239,8 +239,12 @@ func (in *inspector) inspectEndpoint(ctx context.Context, rec *record, f *facts)
 // inspectPresent updates the container's records from c, and gathers the facts of the first record. seen is the time at
 // which containerd returned c.
 func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, seen time.Time) (facts, error) {
-	if in.agent.cfg.Hold != nil && !in.c.known && (in.agent.seemsConnected(c) || in.agent.seemsManaged(c)) {
-		in.hold.arm() // dockerLinks may have to wait for dockerd or the kernel, and the program must not start meanwhile.
+	ids := in.agent.networkIDs(c)
+	if in.agent.cfg.Hold != nil && !in.c.known && (len(ids) > 0 || in.agent.seemsConnected(c) || in.agent.seemsManaged(c)) {
+		in.hold.arm() // The lookups below may have to wait for dockerd or the kernel, and the program must not start meanwhile.
+	}
+	if err := in.agent.resolveNetworkIDs(ctx, c, ids); err != nil {
+		return facts{}, &inspectError{err}
 	}
 	links, err := in.agent.dockerLinks(ctx, c)
 	if err != nil {

@@ -86,6 +86,14 @@ func (n agentNetworks) ManagedNetwork(name string) (string, error) {
 	return n.docker.ManagedNetwork(name)
 }
 
+// HasDockerNetworks implements an optional interface of agent.Networks.
+func (n agentNetworks) HasDockerNetworks() bool { return n.docker.HasNetworks() }
+
+// DockerNetworkName belongs to the same interface as HasDockerNetworks.
+func (n agentNetworks) DockerNetworkName(ctx context.Context, ref string) (string, error) {
+	return n.docker.NetworkName(ctx, ref)
+}
+
 // containerd returns the client of containerd's API.
 func (n *Node) containerd() (*events.Client, error) {
 	c := events.DefaultConfig()
