@@ -240,7 +240,8 @@ func (in *inspector) inspectEndpoint(ctx context.Context, rec *record, f *facts)
 // which containerd returned c.
 func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, seen time.Time) (facts, error) {
 	ids := in.agent.networkIDs(c)
-	if in.agent.cfg.Hold != nil && !in.c.known && (len(ids) > 0 || in.agent.seemsConnected(c) || in.agent.seemsManaged(c)) {
+	canArmEarly := in.agent.cfg.Hold != nil && !in.c.known
+	if canArmEarly && (len(ids) > 0 || in.agent.seemsConnected(c) || in.agent.seemsManaged(c)) {
 		in.hold.arm() // The lookups below may have to wait for dockerd or the kernel, and the program must not start meanwhile.
 	}
 	if err := in.agent.resolveNetworkIDs(ctx, c, ids); err != nil {

@@ -9,7 +9,7 @@ import (
 // EncryptLevel is the Level that introduced SetEncrypt.
 const EncryptLevel = 9
 
-// The values of SettingEncrypt. A cluster from before EncryptLevel may have no value. Its paths are those of
+// The values of SettingEncrypt. A cluster from before EncryptLevel may have no value. It chooses its paths as with
 // EncryptRemote until the leader stores EncryptAuto.
 const (
 	// EncryptRemote allows plain packets between the nodes of one link, and through an infrastructure router.

@@ -50,7 +50,7 @@ func (n *Node) localNames() *zone.Local {
 	return local
 }
 
-// localEndpoints returns the names that Docker's files do not list: those of other engines' containers, and those of
+// localEndpoints returns the names that Docker's files do not list. They belong to other engines' containers, and to
 // labelled containers in the connected networks. servicesOf returns the services in this node's record of a project.
 func localEndpoints(endpoints []agent.Endpoint, connected []string, servicesOf func(project string) []string) (list []zone.LocalContainer) {
 	var seen []string // the projects of other engines than Docker

@@ -225,7 +225,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	return left
 }
 
-// networksToLeave returns the project's networks and those that it borrows from other projects, except c.Keep.
+// networksToLeave returns the project's own networks and the networks that it borrows, except c.Keep.
 func (c *Cluster) networksToLeave(existing []api.Network) (networks []api.Network) {
 	// Ignore Select's error: `down` must work even with an invalid compose file.
 	need, _ := c.Plan.Select(c.Plan.Services(nil, false))

@@ -59,7 +59,8 @@ func (s *LocalServices) mayKeepData(service string) bool {
 		isUnknown := !p.Recorded && !isReported && slices.Contains(p.Services, service)
 		return isUnknown || slices.Contains(p.Volumes, service)
 	}
-	return s.keepsData(service) || isReported && !isStateless || slices.ContainsFunc(s.project.Peers(), hasData)
+	isReportedStateful := isReported && !isStateless
+	return s.keepsData(service) || isReportedStateful || slices.ContainsFunc(s.project.Peers(), hasData)
 }
 
 // hasUnrecordedPeer reports whether another machine of the project may have stopped services that nobody has recorded.

@@ -56,7 +56,7 @@ func (s setting) covers(subnet netip.Prefix) bool {
 	return slices.ContainsFunc(s.ranges, func(r netipx.IPRange) bool { return r.Contains(wanted.From()) && r.Contains(wanted.To()) })
 }
 
-// misses reports whether the setting covers the addresses that Docker gives a network, but not those that Stellar gives it.
+// misses reports whether the setting covers a network's Docker addresses, but not its Stellar addresses.
 func (s setting) misses(n api.DockerNetworkOutcome) bool {
 	return s.covers(n.OldRange) && !s.covers(n.NewRange)
 }

@@ -27,7 +27,7 @@ func (c *Compose) disableRestarts(ctx context.Context, containers []Container) {
 	}
 }
 
-// restoreRestarts undoes disableRestarts for those of the containers that still exist, even if ctx has ended.
+// restoreRestarts undoes disableRestarts for the containers that still exist, even if ctx has ended.
 func (c *Compose) restoreRestarts(ctx context.Context, containers []Container) {
 	ctx = context.WithoutCancel(ctx)
 	for _, k := range containers {

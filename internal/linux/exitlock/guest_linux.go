@@ -222,7 +222,7 @@ func readInterfaces(namespace int, ports []exitroute.Port) (interfaces []exitrou
 	return interfaces, errors.Join(linksErr, addrsErr)
 }
 
-// confine writes the locks of the observed containers, and unlocks those that have lost their exit.
+// confine writes the locks of the observed containers, and unlocks the containers that have lost their exit.
 func (gs *guests) confine(open []*guest, s exitroute.Spec, h exitroute.Host) error {
 	var errs []error
 	for _, g := range open {

@@ -47,5 +47,5 @@
 // # Other tables
 //
 // [PublishedTables], [ExitTables] and [BlockedTable] return the host tables that are written separately; package layout says why.
-// container.go has the tables that netsetup writes inside containers, and exitguest.go has those of package exitlock.
+// container.go has the tables that netsetup writes inside containers, and exitguest.go has the tables of package exitlock.
 package noderules

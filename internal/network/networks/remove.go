@@ -20,7 +20,7 @@ func (b *Backend) RemoveNetwork(ctx context.Context, name string, force bool) er
 		return err
 	}
 	// A split project keeps its unused networks only for the sake of a network in which it has a subnet. That may be this
-	// network, and a DownProject without networks deletes those that nothing keeps any longer.
+	// network, and a DownProject without networks deletes the networks that nothing keeps any longer.
 	var cleanUp []ipam.Command
 	p.View(func(s *ipam.State) {
 		if n, _ := s.Network(name); n.Project.Name != "" {

@@ -92,7 +92,8 @@ func (p *peerPath) step(want routes.Peer, c conditions) {
 	}
 	readdressed := p.Plain.Path == routes.Direct && (p.Plain.From != c.link || p.Plain.To != want.Address)
 	movedToPublicAddress := p.Distrusted && readdressed
-	closed := c.encrypt && !c.now.Before(c.graceEnd) || p.distrustEnforced(c.now) || movedToPublicAddress
+	encryptionEnforced := c.encrypt && !c.now.Before(c.graceEnd)
+	closed := encryptionEnforced || p.distrustEnforced(c.now) || movedToPublicAddress
 	hopeless := p.offLink && c.now.Sub(p.since) >= graceTime
 	awaitsHandshake := p.Path == routes.Direct && want.Path == routes.Tunnel && !c.alive
 	if awaitsHandshake && !closed && !hopeless {

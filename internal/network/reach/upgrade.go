@@ -36,7 +36,7 @@ func PendingDefault(s *ipam.State) (affected []Pair, pending bool) {
 	return affected, true
 }
 
-// TunnelsAnswer reports whether the agents and the tunnels of all the pairs have answered. The report must be that of
+// TunnelsAnswer reports whether the agents and the tunnels of all the pairs have answered. The report must cover
 // all nodes.
 func TunnelsAnswer(pairs []Pair, report api.TunnelReport) bool {
 	for _, pair := range pairs {

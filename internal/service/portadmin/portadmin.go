@@ -105,7 +105,8 @@ func (b *Backend) plan(ctx context.Context, p *service.Parts, f ipam.PortForward
 		}
 	})
 	add.AllowFrom = resultingList(add.AllowFrom, s.AllowFrom)
-	if err == nil && !add.exists && (!forwarded || add.Node == b.Name) {
+	checksHere := !forwarded || add.Node == b.Name
+	if err == nil && !add.exists && checksHere {
 		err = b.checkListener(ctx, p, add.PortForward, s)
 	}
 	if err != nil {

@@ -73,7 +73,7 @@ func (n LocalNames) sameNetwork(o LocalNames) bool {
 	return n.DockerNetwork == o.DockerNetwork && n.Network == o.Network
 }
 
-// isOfProject reports whether the names are those that a container has within its compose project.
+// isOfProject reports whether the names apply within the container's compose project.
 func (n LocalNames) isOfProject() bool { return n.sameNetwork(LocalNames{}) }
 
 func (c *LocalContainer) isExpired() bool { return !c.Expires.IsZero() && time.Now().After(c.Expires) }
