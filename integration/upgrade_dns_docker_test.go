@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -50,19 +49,7 @@ func TestUpgradeLosesNoQueryInDocker(t *testing.T) {
 			t.Errorf("check after the upgrade: %s", text)
 		}
 		home.eventually("the former DNS server has ended", func() error {
-			return sameNames([]string{strconv.Itoa(home.dnsServers())}, "1")
+			return sameNames([]string{strconv.Itoa(len(home.dnsServers()))}, "1")
 		})
 	}
-}
-
-// dnsServers counts the processes of the node's DNS server.
-func (n *node) dnsServers() (count int) {
-	commands, _ := filepath.Glob("/proc/[0-9]*/cmdline") // Glob fails only for a malformed pattern.
-	for _, path := range commands {
-		line, _ := os.ReadFile(path) // The process may have ended.
-		if strings.Contains(string(line), "dns\x00serve\x00") && strings.Contains(string(line), n.dir+"/") {
-			count++
-		}
-	}
-	return count
 }

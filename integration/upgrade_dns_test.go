@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+	"github.com/prometheus/procfs"
 	"github.com/vishvananda/netns"
 
 	"stellar.io/stellar/internal/linux/nsx"
@@ -73,24 +75,70 @@ func askOnce(protocol, server, name string) error {
 }
 
 // upgradeDNSServer restarts the agent with another build, and waits until the DNS server has handed its sockets over. An empty
-// build is the program under test.
+// build is the program under test. The new server is delayed as on a busy machine, which must not make the agent start a third.
 func (n *node) upgradeDNSServer(build string) {
 	n.t.Helper()
-	handovers := func() int {
-		log, _ := os.ReadFile(filepath.Join(n.dir, "data", "dns", "log")) // A missing log has no handover.
-		return strings.Count(string(log), "another version takes over")
-	}
-	before := handovers()
+	before := n.dnsLogCount(handoverMessage)
 	if err := n.stopAgent(syscall.SIGTERM); err != nil {
 		n.t.Errorf("%s: %v", n.name, err)
 	}
+	var delay sync.WaitGroup
+	defer delay.Wait()
+	starts, servers := n.dnsLogCount(answeringMessage), n.dnsServers()
+	delay.Go(func() { n.delayNextDNSServer(starts, servers) })
 	n.build = build
 	n.startAgent()
+	delay.Wait()
 	n.eventually("the DNS server of "+n.name+" is replaced", func() error {
-		if handovers() == before {
-			return errors.New("its log has no new handover")
+		if got := n.dnsLogCount(handoverMessage); got != before+1 {
+			return fmt.Errorf("its log has %d handovers, and had %d", got, before)
 		}
 		return nil
 	})
 	n.awaitReady()
+}
+
+// These messages of the DNS server's log mark the two sides of a handover.
+const answeringMessage, handoverMessage = "answering", "another version takes over"
+
+func (n *node) dnsLogCount(message string) int {
+	log, _ := os.ReadFile(filepath.Join(n.dir, "data", "dns", "log")) // A missing log has no message.
+	return strings.Count(string(log), message)
+}
+
+// dnsServers returns the PIDs of the node's DNS servers.
+func (n *node) dnsServers() (pids []int) {
+	zone := filepath.Join(n.dir, "data", "dns", "zone.json")
+	all, _ := procfs.AllProcs() // The caller fails if it misses a server.
+	for _, process := range all {
+		if args, err := process.CmdLine(); err == nil && slices.Contains(args, zone) {
+			pids = append(pids, process.PID)
+		}
+	}
+	return pids
+}
+
+// delayNextDNSServer suspends a new DNS server that has inherited the port, but not yet the control socket. starts and known
+// describe the servers before it.
+func (n *node) delayNextDNSServer(starts int, known []int) {
+	const suspension = 500 * time.Millisecond // The agent looks for a missing server several times meanwhile.
+	isKnown := func(pid int) bool { return slices.Contains(known, pid) }
+	var successors []int
+	for end := time.Now().Add(wait.Timeout); len(successors) == 0 || n.dnsLogCount(answeringMessage) == starts; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			n.t.Errorf("%s: no new DNS server answers", n.name)
+			return
+		}
+		if len(successors) == 0 {
+			successors = slices.DeleteFunc(n.dnsServers(), isKnown)
+		}
+	}
+	err := syscall.Kill(successors[0], syscall.SIGSTOP)
+	time.Sleep(suspension)
+	if started := slices.DeleteFunc(n.dnsServers(), isKnown); len(started) != 1 {
+		n.t.Errorf("%s: the DNS servers %v were started, want only %d", n.name, started, successors[0])
+	}
+	if err := errors.Join(err, syscall.Kill(successors[0], syscall.SIGCONT)); err != nil {
+		n.t.Errorf("%s: suspend the new DNS server: %v", n.name, err)
+	}
 }

@@ -23,6 +23,7 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/feeder"
 	dnsserver "stellar.io/stellar/internal/network/dns/server"
 )
 
@@ -151,13 +152,17 @@ func (c *dnsServe) listen(ctx context.Context) (*server.Listener, error) {
 // dnsVersion tells two builds apart.
 func dnsVersion() string { return strings.TrimSpace(version + " " + commit) }
 
-// startDNS starts the DNS server as a process that outlives this one.
+// startDNS starts the DNS server as a process that outlives this one. A server that runs already may lack its control socket,
+// for example during a handover. A second server would take that socket, and the server with port 53 would get no more names.
 func startDNS(cfg config.Config) error {
+	dir := filepath.Join(cfg.DataDir, dnsDir)
+	if len(dnsServersOf(filepath.Join(dir, dnsZone))) > 0 {
+		return feeder.ErrServerRuns
+	}
 	program, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(cfg.DataDir, dnsDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil && !atomicfile.Unwritable(err) {
 		return err
 	}

@@ -2,6 +2,7 @@ package feeder
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -24,6 +25,10 @@ const (
 	// chunk is the maximum number of hosts per update when the whole zone is sent.
 	chunk = 200
 )
+
+// ErrServerRuns is the result of FeederConfig.Start while a server's process exists. That server is starting or ending, so the
+// feeder tries again soon.
+var ErrServerRuns = errors.New("a DNS server is running already")
 
 // FeederConfig configures a Feeder.
 type FeederConfig struct {
@@ -206,10 +211,12 @@ func (f *Feeder) Run(ctx context.Context) error {
 			_ = f.feed(ctx) // The next Status call detects a failed server.
 			start = f.mayStart()
 		} else if f.cfg.Start != nil && time.Now().After(start) {
-			start = time.Now().Add(startAfter)
-			if err = f.cfg.Start(); err != nil && lastErr == nil && ctx.Err() == nil {
-				lastErr = err
-				f.cfg.Logger.Warn("the DNS server does not start, will retry", "err", err)
+			if err = f.cfg.Start(); !errors.Is(err, ErrServerRuns) {
+				start = time.Now().Add(startAfter)
+				if err != nil && lastErr == nil && ctx.Err() == nil {
+					lastErr = err
+					f.cfg.Logger.Warn("the DNS server does not start, will retry", "err", err)
+				}
 			}
 		}
 		chans.Sleep(ctx, retryPause)

@@ -63,6 +63,8 @@ type Server struct {
 	mu      sync.Mutex // guards what follows
 	sockets *Sockets   // nil: nothing listens
 
+	handoverMu sync.Mutex // held while a successor starts
+
 	feedMu sync.Mutex // guards feed, and is held while its update is applied
 	feed   *Feed      // the latest; nil when that has ended
 

@@ -84,6 +84,11 @@ func duplicate(socket syscall.Conn) (file *os.File, err error) {
 // succeed starts program with this process's arguments and sockets, and returns its id when
 // it reads them.
 func (s *Server) succeed(ctx context.Context, program string) (pid int, err error) {
+	s.handoverMu.Lock()
+	defer s.handoverMu.Unlock()
+	if s.relays.handedOver.Load() != nil {
+		return 0, errors.New("the DNS server has a successor already")
+	}
 	s.mu.Lock()
 	sockets := s.sockets
 	s.mu.Unlock()
@@ -165,6 +170,9 @@ func (s *Server) takeSuccessor(stop func(successor int)) http.HandlerFunc {
 			return
 		}
 		s.log.Info("another version takes over", "pid", pid)
+		// Send the reply now, because stop closes the connection.
+		w.Header().Set("Content-Length", "0")
+		_ = http.NewResponseController(w).Flush() // The successor takes over even if the agent has gone.
 		stop(pid)
 	}
 }
