@@ -47,10 +47,10 @@ func diversionFor(keeper *rules.Keeper) diversion {
 // packets look the same as with Docker's own NAT.
 func byRewriting() diversion {
 	return diversion{
-		queries: []rules.Rule{
-			rules.NewRule("redirect TCP queries to Stellar while it sends heartbeats", tcpQuery(), rules.SetDestPort(unix.IPPROTO_TCP, Port)),
-			rules.NewRule("redirect UDP queries to Stellar while it sends heartbeats", udpQuery(), rules.SetDestPort(unix.IPPROTO_UDP, Port)),
-		},
+		queries: slices.Concat(
+			rules.DestPortRules("redirect TCP queries to Stellar while it sends heartbeats", tcpQuery(), unix.IPPROTO_TCP, Port),
+			rules.DestPortRules("redirect UDP queries to Stellar while it sends heartbeats", udpQuery(), unix.IPPROTO_UDP, Port),
+		),
 		chains: []rules.Chain{{Name: "input", Type: rules.Filter, Hook: rules.Input, Priority: afterFilters, Rules: []rules.Rule{
 			rules.NewRule("give UDP answers the source port 53", fromRelay(unix.IPPROTO_UDP), rules.SetSourcePort(unix.IPPROTO_UDP, dnsPort)),
 			rules.NewRule("give TCP answers the source port 53", fromRelay(unix.IPPROTO_TCP), rules.SetSourcePort(unix.IPPROTO_TCP, dnsPort)),

@@ -79,11 +79,11 @@ func (b *builder) redirectDNSQueries() []rules.Rule {
 	var list []rules.Rule
 	for _, protocol := range udpAndTCP {
 		query, toSocket := toPort(protocol, dnsPort), toPort(protocol, dnsrelay.Port)
-		list = append(list,
-			rule("rewrite DNS queries to the server's port", query, rules.SetDestPort(protocol, dnsrelay.Port)),
-			rule("pass the query if the DNS server listens", toSocket, rules.HasSocket(), rules.Return()),
-			rule("restore port 53 if the DNS server does not listen", toSocket, rules.SetDestPort(protocol, dnsPort)),
-			rule("drop DNS queries that would reach another program", query, rules.HasWildcardSocket(), rules.Drop()))
+		list = slices.Concat(list,
+			rules.DestPortRules("rewrite DNS queries to the server's port", query, protocol, dnsrelay.Port),
+			oneRule("pass the query if the DNS server listens", toSocket, rules.HasSocket(), rules.Return()),
+			rules.DestPortRules("restore port 53 if the DNS server does not listen", toSocket, protocol, dnsPort),
+			oneRule("drop DNS queries that would reach another program", query, rules.HasWildcardSocket(), rules.Drop()))
 	}
 	return oneRule("redirect DNS queries to the server's port", toAddr(b.Gateway), b.ip.jumpIPv4("dns-queries", list...))
 }

@@ -17,15 +17,15 @@ import (
 
 // TestRewrittenPortKeepsChecksum sends datagrams through a rule that rewrites their port, also after nft has saved and
 // loaded that rule. A raw socket sends them, so that the receiver verifies their checksums, as it does behind a link
-// without checksum offload.
+// without checksum offload. A datagram without a checksum, which IPv4 permits, must not get one.
 func TestRewrittenPortKeepsChecksum(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "nft")
 	written, loaded := testx.NewNetNS(t), testx.NewNetNS(t)
 	keeper := New(written.FD)
 	t.Cleanup(keeper.Close)
-	rewrite := NewRule("port", Protocol.Is(unix.IPPROTO_UDP), DestPort.Is(be16(53)...), SetDestPort(unix.IPPROTO_UDP, 5353))
-	output := Chain{Name: "output", Type: Filter, Hook: Output, Rules: []Rule{rewrite}}
+	rewrite := DestPortRules("port", slices.Concat(Protocol.Is(unix.IPPROTO_UDP), DestPort.Is(be16(53)...)), unix.IPPROTO_UDP, 5353)
+	output := Chain{Name: "output", Type: Filter, Hook: Output, Rules: rewrite}
 	if err := keeper.Section("one", func() {}, IPv4).Sync([]Table{{Family: IPv4, Chains: []Chain{output}}}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -34,14 +34,16 @@ func TestRewrittenPortKeepsChecksum(t *testing.T) {
 	}
 	for name, host := range map[string]*testx.NetNS{"Stellar's rule": written, "the rule as nft has loaded it": loaded} {
 		host.Run(t, "ip", "link", "set", "lo", "up")
-		if err := host.Do(sendToPort53); err != nil {
-			t.Errorf("%s: %v", name, err)
+		for _, checksum := range []uint16{0xf1a6, 0} { // The checksum also covers the addresses.
+			if err := host.Do(func() error { return sendToPort53(checksum) }); err != nil {
+				t.Errorf("%s, checksum %#x: %v", name, checksum, err)
+			}
 		}
 	}
 }
 
 // sendToPort53 sends an empty datagram from port 4096 to port 53, and waits until it arrives at port 5353.
-func sendToPort53() (err error) {
+func sendToPort53(checksum uint16) (err error) {
 	server, err := net.ListenPacket("udp4", "127.0.0.1:5353")
 	if err != nil {
 		return err
@@ -52,7 +54,7 @@ func sendToPort53() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
-	const length, checksum = 8, 0xf1a6 // The checksum also covers the addresses.
+	const length = 8
 	if _, err := client.Write(slices.Concat(be16(4096), be16(53), be16(length), be16(checksum))); err != nil {
 		return err
 	}

@@ -105,8 +105,25 @@ func SetSourcePort(protocol byte, port uint16) Expr { return setPort(protocol, 0
 // SetDestPort is SetSourcePort for the destination port.
 func SetDestPort(protocol byte, port uint16) Expr { return setPort(protocol, 2, port) }
 
+// DestPortRules returns the rules that rewrite the destination port of the packets that match. match must select the
+// protocol and the old port.
+//
+// UDP needs a second rule for datagrams without a checksum (RFC 768), in which SetDestPort alone would turn the zero
+// into a wrong checksum. The kernel has a mode that keeps the zero, but google/nftables cannot select it.
+func DestPortRules(comment string, match Expr, protocol byte, port uint16) []Rule {
+	rewrite := NewRule(comment, match, SetDestPort(protocol, port))
+	if protocol != unix.IPPROTO_UDP {
+		return []Rule{rewrite}
+	}
+	hasNoChecksum, clearChecksum := TransportHeader(udpChecksum, 2).Is(be16(0)...), setPort(protocol, udpChecksum, 0)
+	return []Rule{NewRule(comment+" (no checksum)", match, hasNoChecksum, SetDestPort(protocol, port), clearChecksum), rewrite}
+}
+
+// These are the offsets of the checksums in their headers.
+const tcpChecksum, udpChecksum = 16, 6
+
 func setPort(protocol byte, offset uint32, port uint16) Expr {
-	checksumOffset := map[byte]uint32{unix.IPPROTO_TCP: 16, unix.IPPROTO_UDP: 6}[protocol]
+	checksumOffset := map[byte]uint32{unix.IPPROTO_TCP: tcpChecksum, unix.IPPROTO_UDP: udpChecksum}[protocol]
 	return fixed(constant(be16(port)...), &expr.Payload{
 		OperationType: expr.PayloadWrite, SourceRegister: unix.NFT_REG_1, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2,
 		CsumType: expr.CsumTypeInet, CsumOffset: checksumOffset,
