@@ -110,6 +110,8 @@ type Container struct {
 	Annotations map[string]string
 	// Hostname is the spec's.
 	Hostname string
+	// NewUTS is true if the runtime creates a UTS namespace for the task, and false if the task shares one.
+	NewUTS bool
 	// UserRoot: the root is no snapshot of containerd's (--rootfs), or that is not known.
 	UserRoot bool
 	// ResolvConf and Hosts are what the spec mounts over those files of /etc; "": nothing.

@@ -73,6 +73,12 @@ func (h *Hint) fill(event typeurl.Any) error {
 		}
 		// The runc shim leaves the id out; others may fill it, for execs as well.
 		return ofInit(e.GetID(), e.GetContainerID(), true)
+	case TaskPause:
+		var e eventtypes.TaskPaused
+		return h.read(event, &e, func() { h.Key.ID = e.GetContainerID() })
+	case TaskResume:
+		var e eventtypes.TaskResumed
+		return h.read(event, &e, func() { h.Key.ID = e.GetContainerID() })
 	case NamespaceDelete:
 		var e eventtypes.NamespaceDelete
 		return h.read(event, &e, func() { h.Key.Namespace = e.GetName() })

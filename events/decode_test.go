@@ -55,6 +55,8 @@ func TestDecode(t *testing.T) {
 		{"init delete, no id", TaskDelete, &eventtypes.TaskDelete{ContainerID: "a", Pid: 5}, Hint{Key: Key{"ns", "a"}, PID: 5}, nil},
 		{"init delete, id", TaskDelete, &eventtypes.TaskDelete{ContainerID: "a", ID: "a"}, Hint{Key: Key{"ns", "a"}}, nil},
 		{"exec delete", TaskDelete, &eventtypes.TaskDelete{ContainerID: "a", ID: "e"}, Hint{}, errExecEvent},
+		{"pause", TaskPause, &eventtypes.TaskPaused{ContainerID: "a"}, Hint{Key: Key{"ns", "a"}}, nil},
+		{"resume", TaskResume, &eventtypes.TaskResumed{ContainerID: "a"}, Hint{Key: Key{"ns", "a"}}, nil},
 		{"namespace delete", NamespaceDelete, &eventtypes.NamespaceDelete{Name: "gone"}, Hint{Key: Key{Namespace: "gone"}}, nil},
 		{"unknown topic", "/tasks/oom", &eventtypes.TaskOOM{ContainerID: "a"}, Hint{}, errUnknownTopic},
 		{"type and topic differ", TaskExit, &eventtypes.TaskOOM{ContainerID: "a"}, Hint{}, malformed},

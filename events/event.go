@@ -41,6 +41,8 @@ const (
 	TaskStart       Topic = "/tasks/start"
 	TaskExit        Topic = "/tasks/exit"
 	TaskDelete      Topic = "/tasks/delete"
+	TaskPause       Topic = "/tasks/paused"
+	TaskResume      Topic = "/tasks/resumed"
 	// NamespaceDelete hints carry the namespace alone; Key.ID is empty.
 	NamespaceDelete Topic = "/namespaces/delete"
 )
@@ -49,7 +51,7 @@ const (
 func Topics() []Topic {
 	return []Topic{
 		ContainerCreate, ContainerUpdate, ContainerDelete,
-		TaskCreate, TaskStart, TaskExit, TaskDelete, NamespaceDelete,
+		TaskCreate, TaskStart, TaskExit, TaskDelete, TaskPause, TaskResume, NamespaceDelete,
 	}
 }
 

@@ -122,7 +122,7 @@ func (s *session) filters() []string {
 	}
 	return []string{
 		`topic~="^/containers/(create|update|delete)$"` + but.String(),
-		`topic~="^/tasks/(create|start|exit|delete)$"` + but.String(),
+		`topic~="^/tasks/(create|start|exit|delete|paused|resumed)$"` + but.String(),
 		`topic=="/namespaces/delete"` + but.String(),
 		fmt.Sprintf("topic==%q", s.topic),
 	}

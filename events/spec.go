@@ -79,6 +79,9 @@ func (c *Container) readSpec(stored typeurl.Any) error {
 	}
 	c.NetNS = NetNSHost
 	for _, ns := range s.Linux.Namespaces {
+		if ns.Type == "uts" {
+			c.NewUTS = ns.Path == ""
+		}
 		if ns.Type != "network" {
 			continue
 		}

@@ -37,6 +37,21 @@ func TestReadSpec(t *testing.T) {
 	}
 }
 
+func TestReadSpecOfUTS(t *testing.T) {
+	t.Parallel()
+	for namespaces, want := range map[string]bool{
+		`{"type":"uts"},{"type":"network"}`:       true,
+		`{"type":"uts","path":"/proc/77/ns/uts"}`: false,
+		`{"type":"network"}`:                      false,
+	} {
+		var c Container
+		err := c.readSpec(&anypb.Any{Value: []byte(`{"linux":{"namespaces":[` + namespaces + `]}}`)})
+		if err != nil || c.NewUTS != want {
+			t.Errorf("%s: NewUTS is %t, %v", namespaces, c.NewUTS, err)
+		}
+	}
+}
+
 func TestReadSpecOfFiles(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
