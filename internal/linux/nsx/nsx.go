@@ -1,4 +1,4 @@
-// Package nsx runs code inside another network namespace.
+// Package nsx runs code inside another network namespace, or another UTS namespace.
 //
 // A network namespace belongs to a thread, goroutines wander between threads,
 // and a thread left in the wrong namespace configures the wrong machine. So a
@@ -72,7 +72,24 @@ func New() (*os.File, error) {
 // processes that fn itself starts are. Do returns when fn has returned.
 //
 // fn never runs on the main thread, whose namespace /proc/net and /proc/PID/ns/net show.
-func Do(ns netns.NsHandle, fn func() error) error {
+func Do(ns netns.NsHandle, fn func() error) error { return network.do(int(ns), fn) }
+
+// DoUTS is Do for the UTS namespace that is open as the descriptor ns.
+func DoUTS(ns int, fn func() error) error { return uts.do(ns, fn) }
+
+// kind is a type of namespace.
+type kind struct {
+	name     string
+	selfPath string // the calling thread's namespace
+	flag     int    // for setns
+}
+
+var (
+	network = kind{"network", selfPath, unix.CLONE_NEWNET}
+	uts     = kind{"UTS", "/proc/thread-self/ns/uts", unix.CLONE_NEWUTS}
+)
+
+func (k kind) do(ns int, fn func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		// A panic or runtime.Goexit (t.Fatal) in fn must not leave the caller waiting.
@@ -80,26 +97,26 @@ func Do(ns netns.NsHandle, fn func() error) error {
 		defer func() { done <- result }()
 		runtime.LockOSThread()
 		if onMainThread() {
-			result = Do(ns, fn) // runs on another thread, because this one is locked
+			result = k.do(ns, fn) // runs on another thread, because this one is locked
 			runtime.UnlockOSThread()
 			return
 		}
-		origin, err := netns.GetFromPath(selfPath)
+		origin, err := netns.GetFromPath(k.selfPath)
 		if err != nil {
 			runtime.UnlockOSThread()
-			result = fmt.Errorf("open own network namespace: %w", err)
+			result = fmt.Errorf("open own %s namespace: %w", k.name, err)
 			return
 		}
 		defer func() { _ = origin.Close() }()
-		if err := netns.Set(ns); err != nil {
+		if err := unix.Setns(ns, k.flag); err != nil {
 			runtime.UnlockOSThread()
-			result = fmt.Errorf("enter network namespace: %w", err)
+			result = fmt.Errorf("enter %s namespace: %w", k.name, err)
 			return
 		}
 		// Deferred, so that it also happens when fn does not return. Without
 		// the unlock the runtime destroys the thread with this goroutine.
 		defer func() {
-			if err := netns.Set(origin); err == nil {
+			if err := unix.Setns(int(origin), k.flag); err == nil {
 				runtime.UnlockOSThread()
 			}
 		}()
