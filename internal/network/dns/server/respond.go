@@ -33,7 +33,7 @@ func (s *Server) respond(q *query) []byte {
 		if s.policyOf(q.client) != clusterOnly {
 			return nil
 		}
-		a = a.WithoutUpstream()
+		a = s.withoutUpstream(q, a)
 	}
 	return q.pack(q.reply(a))
 }
@@ -64,20 +64,44 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 	case policy == undecided && (!a.Ours || a.Follow != ""):
 		return q.failed()
 	case policy != forwarded:
-		a = a.WithoutUpstream()
+		a = s.withoutUpstream(q, a)
 	case a.Ours && a.Unsure && s.foundBySearch(ctx, q.msg.Question[0].Name, q.client):
 		a.Code = dns.RcodeNameError
 	case a.Ours && a.Follow != "":
 		s.follow(ctx, q, &a)
 	case !a.Ours:
-		reply, err := s.askUpstream(ctx, q.client, q.raw, q.network)
-		if err != nil {
-			s.failed(err)
-			return q.failed()
-		}
-		return s.relay(ctx, q, reply)
+		return s.forwardExternal(ctx, q)
 	}
 	return q.pack(q.reply(a))
+}
+
+// forwardExternal answers a query for a name outside the zone. The cluster's search domains apply only if the upstream
+// resolvers do not resolve the name, so a name such as web.dev never hides the public one.
+func (s *Server) forwardExternal(ctx context.Context, q *query) []byte {
+	reply, err := s.askUpstream(ctx, q.client, q.raw, q.network)
+	if err != nil {
+		s.failed(err)
+	}
+	if err != nil || rcodeOf(reply) != dns.RcodeSuccess {
+		if a, found := s.searchZone(q.msg.Question[0], q.client); found {
+			s.follow(ctx, q, &a)
+			return q.pack(q.reply(a))
+		}
+	}
+	if err != nil {
+		return q.failed()
+	}
+	return s.relay(ctx, q, reply)
+}
+
+// withoutUpstream completes the zone's answer for a client that may not resolve external names.
+func (s *Server) withoutUpstream(q *query, a zone.Answer) zone.Answer {
+	if !a.Ours && !a.OverridesOtherTypes {
+		if searched, found := s.searchZone(q.msg.Question[0], q.client); found {
+			a = searched
+		}
+	}
+	return a.WithoutUpstream()
 }
 
 // relay prepares an upstream reply for the client. It truncates a reply that is too large, and resolves CNAME records that
@@ -110,7 +134,7 @@ func (s *Server) askUpstream(ctx context.Context, client netip.Addr, question []
 	} else {
 		reply, err = s.host.exchange(ctx, question, network)
 	}
-	return s.keepOverride(reply, client), err
+	return s.leadToMachine(s.keepOverride(reply, client), client), err
 }
 
 // exchange sends a query that the server has built itself to the client's upstream resolvers. It retries over TCP if the UDP

@@ -7,7 +7,20 @@ import (
 	"strings"
 
 	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/network/dns/zone"
 )
+
+// searchZone looks for a dotted name, such as db.staging, under the cluster's domain. glibc does that by its search
+// list. But musl searches no name with a dot, and a Docker container's list lacks the domain.
+func (s *Server) searchZone(q dns.Question, client netip.Addr) (_ zone.Answer, found bool) {
+	if strings.Count(q.Name, ".") < 2 {
+		return zone.Answer{}, false
+	}
+	a, addrs := s.resolveAs(q, q.Name+zone.Domain, client)
+	hasRecords := len(a.RRs)+len(addrs) > 0
+	return a, a.Ours && a.Code == dns.RcodeSuccess && hasRecords
+}
 
 // foundBySearch reports whether a later entry in the client's DNS search list would resolve the queried name. For
 // example, after a query for nas.default.stellar.internal, the client may find nas.corp.example. The client continues

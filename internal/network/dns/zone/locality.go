@@ -103,6 +103,17 @@ func (z *Zone) ownHostAddr(client netip.Addr, own Network) netip.Addr {
 	return s.Listen
 }
 
+// OwnNodeRecords answers a question with the addresses at which a client reaches this node, whatever the queried name.
+func (z *Zone) OwnNodeRecords(q dns.Question, client netip.Addr) []dns.RR {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	addrs := z.machineAddrs(machineName(z.local.node.Name), client)
+	if len(addrs) == 0 || addrs[0].IsLoopback() { // The agent of a single machine may listen only on loopback.
+		addrs = []netip.Addr{z.ownHostAddr(client, z.clientNetwork(client))}
+	}
+	return addressRecords(q.Name, q.Qtype, addrs)
+}
+
 // reachableAddrs returns the addresses by which a client of this node reaches m, at most one of
 // each family.
 func (z *Zone) reachableAddrs(m Machine, client netip.Addr) []netip.Addr {
