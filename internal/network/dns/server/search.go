@@ -13,8 +13,10 @@ import (
 
 // searchZone looks for a dotted name, such as db.staging, under the cluster's domain. glibc does that by its search
 // list. But musl searches no name with a dot, and a Docker container's list lacks the domain.
+//
+// The search skips an override's record. A client to which that record does not apply keeps the public answer.
 func (s *Server) searchZone(q dns.Question, client netip.Addr) (_ zone.Answer, found bool) {
-	if strings.Count(q.Name, ".") < 2 {
+	if strings.Count(q.Name, ".") < 2 || s.zone.HasOverrideRecord(q.Name) {
 		return zone.Answer{}, false
 	}
 	a, addrs := s.resolveAs(q, q.Name+zone.Domain, client)

@@ -60,6 +60,15 @@ func (z *Zone) overrideOf(name string) []Record {
 	return matchOverride(name, func(full string) []Record { return z.records[full] })
 }
 
+// HasOverrideRecord reports whether an override's record has exactly this public name, which ends with a dot. The
+// record need not apply to any client.
+func (z *Zone) HasOverrideRecord(name string) bool {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	name = strings.ToLower(name)
+	return slices.ContainsFunc(z.records[name+Domain], func(r Record) bool { return r.Override }) && z.isPublic(name)
+}
+
 // override answers a query for a name outside Domain if an override covers the name and the query's type. name is
 // q.Name in lower case. For a record with a target, Resolve completes the answer. The caller has locked z.
 func (z *Zone) override(q dns.Question, name string, v view) Answer {
