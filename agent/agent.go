@@ -194,6 +194,7 @@ type Endpoint struct {
 	Service        string // the name that it shares with others, by label
 	ServiceByLabel bool   // Service comes from stellar.io/service, and not from compose
 	Ready          uint16 // it is ready while this port of TCP takes connections; 0: always
+	ReadyPath      string // if set, the probe at the port Ready is an HTTP request for this path
 	HealthCheck    bool   // Docker runs a health check in it
 	Reason         string
 	RejectCode     string    // labels.RejectError.Code, in StateRejected

@@ -42,7 +42,8 @@ func (in *inspector) hideIfStray(c *events.Container, list []membership) (stray 
 	}
 	for _, m := range list {
 		m.config.Hostname, m.config.Names, m.config.Aliases = "", nil, nil
-		m.config.Service, m.config.Ready = "", 0
+		m.config.Service, m.config.NamedPorts = "", ""
+		m.config.Ready, m.config.ReadyPath = 0, ""
 	}
 	return true
 }

@@ -36,7 +36,8 @@ func (rep *reporter) describe(rec *record) Endpoint {
 	}
 	if rec.config != nil {
 		e.Network, e.Source, e.Hostname = rec.config.Network, rec.config.Source, rec.config.Hostname
-		e.MTU, e.Service, e.Ready = rec.config.MTU, rec.config.Service, rec.config.Ready
+		e.MTU, e.Service = rec.config.MTU, rec.config.Service
+		e.Ready, e.ReadyPath = rec.config.Ready, rec.config.ReadyPath
 		e.ServiceByLabel = e.Service != "" && (rec.config.Project == "" || rep.c.shared.labels[labels.Service] == e.Service)
 		e.Reason = cmp.Or(e.Reason, rec.config.Warning)
 	}
@@ -283,6 +284,7 @@ func (rep *reporter) leaseNames(rec *record) ipam.LeaseNames {
 		own = []string{cmp.Or(w.Hostname, id)}
 	}
 	out := ipam.LeaseNames{Aliases: strings.Join(w.Aliases, ","), Project: w.Project, AAAA: w.AAAA}
+	out.Ports, out.HTTPProbe = string(w.NamedPorts), w.ReadyPath != ""
 	bound := w.Hostname
 	if lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner); ok {
 		bound = lease.Hostname

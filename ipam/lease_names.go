@@ -24,6 +24,11 @@ type LeaseNames struct {
 	Project    string // the owner's compose project
 	CNINetwork string // the network's name in the CNI configuration
 	AAAA       bool   // AAAA is true if the names also have AAAA records. Snapshots store this field separately, under tagAAAA.
+
+	// Snapshots store the following fields separately, under tagLeasePorts.
+
+	Ports     string // the owner's named ports, as NAME:PORT or NAME:PORT/udp, joined by commas
+	HTTPProbe bool   // Service.Ready comes from an HTTP probe, and so applies only to the service's name.
 }
 
 // SplitNames splits a comma-separated list of names.
@@ -35,6 +40,9 @@ func (n LeaseNames) validate() error {
 	if !plainText(n.Primary, maxHostname) || !plainText(n.Secondary, MaxNameList) || !plainText(n.Aliases, MaxNameList) ||
 		!plainText(n.Project, maxHostname) || !plainText(n.CNINetwork, maxHostname) {
 		return errors.New("names of a lease")
+	}
+	if !plainText(n.Ports, MaxNameList) {
+		return errors.New("named ports of a lease")
 	}
 	return nil
 }
@@ -75,7 +83,8 @@ func (c SetLeaseNames) checkSizes() error {
 	n := c.Names
 	return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes(), checkSize("host name", n.Primary, maxHostname),
 		checkSize("list of names", n.Secondary, MaxNameList), checkSize("list of aliases", n.Aliases, MaxNameList),
-		checkSize("project name", n.Project, maxHostname), checkSize("CNI network name", n.CNINetwork, maxHostname))
+		checkSize("project name", n.Project, maxHostname), checkSize("CNI network name", n.CNINetwork, maxHostname),
+		checkSize("list of named ports", n.Ports, MaxNameList))
 }
 
 func (c SetLeaseNames) pb() (*ipampb.Command, error) {
@@ -84,6 +93,7 @@ func (c SetLeaseNames) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_SetLeaseNames{SetLeaseNames: &ipampb.SetLeaseNames{
 		Fence: fenceToPB(c.Fence), Addr: addrToPB(c.Addr), Owner: owner,
 		Primary: n.Primary, Secondary: n.Secondary, Aliases: n.Aliases, Project: n.Project, CniNetwork: n.CNINetwork, Aaaa: n.AAAA,
+		Ports: n.Ports, HttpProbe: n.HTTPProbe,
 	}}}, err
 }
 
@@ -93,6 +103,7 @@ func setLeaseNamesFromPB(m *ipampb.SetLeaseNames) Command {
 		Names: LeaseNames{
 			Primary: m.GetPrimary(), Secondary: m.GetSecondary(), Aliases: m.GetAliases(),
 			Project: m.GetProject(), CNINetwork: m.GetCniNetwork(), AAAA: m.GetAaaa(),
+			Ports: m.GetPorts(), HTTPProbe: m.GetHttpProbe(),
 		},
 	}
 }
@@ -125,7 +136,11 @@ func (t *tables) checkLeaseNames() error {
 	for k, n := range t.leaseNames.all() {
 		r, _ := t.leases.get(k)
 		valid := n != (LeaseNames{}) && n.validate() == nil
-		if !r.State.active() || !valid || t.cluster.Level < leaseNamesLevel {
+		level := uint32(leaseNamesLevel)
+		if n.hasPorts() {
+			level = NamedPortsLevel
+		}
+		if !r.State.active() || !valid || t.cluster.Level < level {
 			return fmt.Errorf("names of the lease of %s at level %d", uintToAddr(k.Addr), t.cluster.Level)
 		}
 	}

@@ -79,6 +79,9 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.Command.update_port_pin":         PortTargetLevel,
 
 	"stellar.ipam.v1.Command.set_encrypt": EncryptLevel,
+
+	"stellar.ipam.v1.SetLeaseNames.ports":      NamedPortsLevel,
+	"stellar.ipam.v1.SetLeaseNames.http_probe": NamedPortsLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

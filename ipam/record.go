@@ -32,6 +32,7 @@ const (
 	tagNoIPv6        = 23
 	tagAAAA          = 24
 	tagPlacement     = 25
+	tagLeasePorts    = 26
 )
 
 func (e *encoder) cluster(c clusterRecord) {

@@ -47,12 +47,13 @@ func Restore(r io.Reader) (*State, error) {
 
 // loader puts records into a state; it demands the canonical order.
 type loader struct {
-	s        *State
-	version  uint32   // of the snapshot
-	tag      byte     // of the last record
-	extended string   // the network of the last extension
-	marked   NodeID   // of the last tagNoIPv6 record
-	lastAAAA leaseKey // of the last tagAAAA record
+	s         *State
+	version   uint32   // of the snapshot
+	tag       byte     // of the last record
+	extended  string   // the network of the last extension
+	marked    NodeID   // of the last tagNoIPv6 record
+	lastAAAA  leaseKey // of the last tagAAAA record
+	lastPorts leaseKey // of the last tagLeasePorts record
 }
 
 func (l *loader) load(payload []byte) error {
@@ -138,6 +139,8 @@ func (l *loader) record(tag byte, d *decoder) error {
 		return l.markAAAA(leaseKey{Net: d.uint32(), Addr: d.uint32()})
 	case tagPlacement:
 		return s.placements.add(d.placement())
+	case tagLeasePorts:
+		return l.addLeasePorts(d)
 	}
 	return fmt.Errorf("record of unknown kind %d", tag)
 }

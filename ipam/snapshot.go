@@ -133,6 +133,7 @@ func (t *tables) encode(piece func([]byte) error) error {
 		}
 	}
 	encodeTable(w, tagPlacement, &t.placements, w.placement)
+	t.encodeLeasePorts(w)
 	w.flush(1)
 	return w.err
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/namedport"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
@@ -32,6 +33,7 @@ const (
 	Service     = labelPrefix + "service"
 	Aliases     = labelPrefix + "aliases"
 	Ready       = labelPrefix + "ready"
+	Ports       = labelPrefix + "ports"
 	Publish     = labelPrefix + "publish"
 	PublishAll  = labelPrefix + "publish-all"
 	Links       = labelPrefix + "links"
@@ -66,6 +68,10 @@ type Wish struct {
 	Ready    uint16         // it is ready while it takes connections at this port of TCP
 	Publish  []publish.Port // sorted, as publish.Parse returns them
 	Source   string         // "label" or "annotation": where stellar.io/network was found
+
+	// ReadyPath, if set, makes the probe at the port Ready an HTTP request for this path.
+	ReadyPath  string
+	NamedPorts namedport.List // the ports that have SRV records
 
 	// Warning says why Publish may lack ports; "": it does not.
 	Warning string

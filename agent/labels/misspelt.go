@@ -11,7 +11,7 @@ import (
 )
 
 // keys are those of the label contract.
-var keys = []string{Network, IP, MAC, Hostname, Ifname, MTU, Strict, DNS, Service, Aliases, Ready, Publish, PublishAll, Links, AAAA}
+var keys = []string{Network, IP, MAC, Hostname, Ifname, MTU, Strict, DNS, Service, Aliases, Ready, Ports, Publish, PublishAll, Links, AAAA}
 
 // Misspelt says why a container that asks for no network was probably meant to have one: it
 // has a key of ours that does nothing as it is. nil: it has none, or its user has declined.

@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"stellar.io/stellar/internal/base/ident"
+	"stellar.io/stellar/internal/base/namedport"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 )
@@ -44,7 +44,7 @@ func (w *Wish) Set(key, value string) *RejectError {
 		most = maxNetworkList
 	case Publish, Links:
 		most = maxPublish
-	case Aliases:
+	case Aliases, Ports:
 		most = ipam.MaxNameList
 	}
 	if len(value) > most {
@@ -81,11 +81,11 @@ func (w *Wish) Set(key, value string) *RejectError {
 	case Links:
 		return w.setLinks(value)
 	case Ready:
-		port, tcp := strings.CutPrefix(value, "tcp:")
-		var n uint64
-		n, err = strconv.ParseUint(port, 10, 16)
-		w.Ready = uint16(n)
-		ok, want = tcp && err == nil && n > 0, "tcp:PORT"
+		return w.setReady(value)
+	case Ports:
+		if w.NamedPorts, err = namedport.Parse(value); err != nil {
+			return Reject("label", "%s: %v", key, err)
+		}
 	case Publish:
 		if w.Publish, err = publish.Parse(value); err != nil {
 			return Reject("label", "%s: %v", key, err)

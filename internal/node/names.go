@@ -86,7 +86,7 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint,
 		}
 		if ok && e.NamesKnown {
 			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, publishedNames(e), e.Service, e.Ready
-			out[i].Position = e.Position
+			out[i].Position, out[i].ProbePath = e.Position, e.ReadyPath
 			switch {
 			case e.Service == "" || e.Ready != 0 || dockerstate.PlainNamespace(e.Key.Namespace) != dockerstate.Namespace:
 			case p.DockerHealth.Paused(e.Key.ID):
@@ -190,6 +190,8 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		return outdated("mixes up containers of one name on different machines")
 	case s.Protocol < control.ProtocolOverride:
 		return outdated("overrides no public names")
+	case s.Protocol < control.ProtocolNamedPorts:
+		return outdated("has no named ports")
 	case len(s.Silent) > 0:
 		out.Serving = true
 		out.Reason = "DNS prefers other replicas to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")

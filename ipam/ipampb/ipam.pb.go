@@ -3002,6 +3002,8 @@ type SetLeaseNames struct {
 	Project       string                 `protobuf:"bytes,7,opt,name=project,proto3" json:"project,omitempty"`
 	CniNetwork    string                 `protobuf:"bytes,8,opt,name=cni_network,json=cniNetwork,proto3" json:"cni_network,omitempty"`
 	Aaaa          bool                   `protobuf:"varint,9,opt,name=aaaa,proto3" json:"aaaa,omitempty"`
+	Ports         string                 `protobuf:"bytes,10,opt,name=ports,proto3" json:"ports,omitempty"` // NAME:PORT or NAME:PORT/udp, joined by commas
+	HttpProbe     bool                   `protobuf:"varint,11,opt,name=http_probe,json=httpProbe,proto3" json:"http_probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3095,6 +3097,20 @@ func (x *SetLeaseNames) GetCniNetwork() string {
 func (x *SetLeaseNames) GetAaaa() bool {
 	if x != nil {
 		return x.Aaaa
+	}
+	return false
+}
+
+func (x *SetLeaseNames) GetPorts() string {
+	if x != nil {
+		return x.Ports
+	}
+	return ""
+}
+
+func (x *SetLeaseNames) GetHttpProbe() bool {
+	if x != nil {
+		return x.HttpProbe
 	}
 	return false
 }
@@ -5367,7 +5383,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x05owner\x18\x03 \x01(\v2\x16.stellar.ipam.v1.OwnerR\x05owner\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x12\n" +
 	"\x04port\x18\x05 \x01(\rR\x04port\x12\x14\n" +
-	"\x05ready\x18\x06 \x01(\bR\x05ready\"\xa0\x02\n" +
+	"\x05ready\x18\x06 \x01(\bR\x05ready\"\xd5\x02\n" +
 	"\rSetLeaseNames\x12,\n" +
 	"\x05fence\x18\x01 \x01(\v2\x16.stellar.ipam.v1.FenceR\x05fence\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\fR\x04addr\x12,\n" +
@@ -5378,7 +5394,11 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\aproject\x18\a \x01(\tR\aproject\x12\x1f\n" +
 	"\vcni_network\x18\b \x01(\tR\n" +
 	"cniNetwork\x12\x12\n" +
-	"\x04aaaa\x18\t \x01(\bR\x04aaaa\"s\n" +
+	"\x04aaaa\x18\t \x01(\bR\x04aaaa\x12\x14\n" +
+	"\x05ports\x18\n" +
+	" \x01(\tR\x05ports\x12\x1d\n" +
+	"\n" +
+	"http_probe\x18\v \x01(\bR\thttpProbe\"s\n" +
 	"\tAddClient\x12,\n" +
 	"\x05fence\x18\x01 \x01(\v2\x16.stellar.ipam.v1.FenceR\x05fence\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\fR\x04addr\x12\x12\n" +

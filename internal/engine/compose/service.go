@@ -166,7 +166,7 @@ func (s *Service) addLinks() {
 func (s *Service) hideFromPeers() {
 	for _, set := range []map[string]string{s.Config.Labels, s.Config.Annotations, maps.Clone(s.Labels)} {
 		for key := range set {
-			for _, plain := range []string{labels.Aliases, labels.IP, labels.MAC, labels.Hostname, labels.Ready} {
+			for _, plain := range []string{labels.Aliases, labels.IP, labels.MAC, labels.Hostname, labels.Ready, labels.Ports} {
 				if key == plain || strings.HasPrefix(key, plain+".") {
 					s.Unset(key)
 				}

@@ -35,13 +35,16 @@ const (
 
 // Protocol is the version of the zone update format. It is incremented when updates gain content that the server must
 // understand. For example, a server of version 0 ignores Settings.Forwarded.
-const Protocol = 6
+const Protocol = 7
 
 // These protocol versions introduced Update.IPv6, Update.ChangedRecords, Update.Placed and Update.Local, respectively.
 const ProtocolIPv6, ProtocolRecords, ProtocolPlaced, ProtocolLocal = 2, 3, 4, 5
 
 // ProtocolOverride is the protocol version that introduced Record.Override.
 const ProtocolOverride = 6
+
+// ProtocolNamedPorts is the protocol version that introduced Host.Ports and Host.HTTPProbe.
+const ProtocolNamedPorts = 7
 
 // Status describes the state of the DNS server.
 type Status struct {

@@ -56,10 +56,18 @@ func (a *Announcer) propose(ctx context.Context, plan func(*ipam.State, ipam.Lea
 }
 
 func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
-	if !o.Known || s.LeaseNames(l) == o.Names {
+	stored, names := s.LeaseNames(l), o.Names
+	if !o.Known || stored == names {
 		return nil
 	}
-	return ipam.SetLeaseNames{Fence: fenceOf(s, l), Addr: l.Addr, Owner: l.Owner, Names: o.Names}
+	// While a member is too old for named ports, the leader would reject them with all other names of the batch.
+	if names != names.WithoutPorts() && !storesPorts(s) {
+		names = names.WithoutPorts()
+	}
+	if stored == names {
+		return nil
+	}
+	return ipam.SetLeaseNames{Fence: fenceOf(s, l), Addr: l.Addr, Owner: l.Owner, Names: names}
 }
 
 func planService(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {

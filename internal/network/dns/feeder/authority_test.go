@@ -391,7 +391,7 @@ func TestServiceSurvivesAgentRestart(t *testing.T) {
 	web := endpointAt("web-1", at)
 	web.Service, web.Port = "web", 8080
 	probed := func(ready bool) {
-		b.announcer.setReady(t.Context(), target{web.Owner, netip.AddrPortFrom(web.Addr, web.Port)}, ready)
+		b.announcer.setReady(t.Context(), target{web.Owner, netip.AddrPortFrom(web.Addr, web.Port)}, failureUnless(ready))
 	}
 	check := func(when string, ready bool) {
 		t.Helper()

@@ -186,7 +186,7 @@ func (c *churn) changeEndpoint() {
 	case 4, 5:
 		e.Service, e.Port = pick(c, "", c.label()), pick[uint16](c, 0, 80, 81)
 	case 6, 7:
-		c.announcer.setReady(c.t.Context(), target{e.Owner, netip.AddrPortFrom(e.Addr, e.Port)}, c.flip())
+		c.announcer.setReady(c.t.Context(), target{e.Owner, netip.AddrPortFrom(e.Addr, e.Port)}, failureUnless(c.flip()))
 	default:
 		c.announcer.SetSearch(e.Addr, pick(c, nil, []string{"office.test"}))
 	}

@@ -15,10 +15,10 @@ type observation struct {
 	offers   []*offer
 	attached map[netip.Addr]*offer
 	stopped  zone.StoppedServices
-	local    *zone.Local         // nil while unknown; the pointer changes only if the content does
-	pending  map[netip.Addr]bool // maps each unattached lease to the result of isPlain
-	targets  map[target]bool     // the readiness ports; true if the endpoint is attached and must be probed
-	ready    map[target]bool     // the probes' results
+	local    *zone.Local          // nil while unknown; the pointer changes only if the content does
+	pending  map[netip.Addr]bool  // maps each unattached lease to the result of isPlain
+	targets  map[target]probeSpec // the readiness ports
+	ready    map[target]bool      // the probes' results
 }
 
 // add records one endpoint and its DNS data in the snapshot o. Call it only while o is being built, because other
@@ -26,7 +26,7 @@ type observation struct {
 func (o *observation) add(e *offer) {
 	o.offers = append(o.offers, e)
 	if e.host.Port != 0 {
-		o.targets[e.target()] = e.Attached
+		o.targets[e.target()] = probeSpec{attached: e.Attached, path: e.ProbePath, suspended: e.probeSuspended}
 	}
 	if e.Attached {
 		o.attached[e.Addr] = e
@@ -54,14 +54,28 @@ type offer struct {
 	siblings []Endpoint
 	host     zone.Host
 	service  ipam.Service
+
+	probeSuspended bool // see probeSpec
 }
 
 // target returns the address to probe for the endpoint's readiness. The host must have a port.
 func (o *offer) target() target { return target{o.Owner, netip.AddrPortFrom(o.Addr, o.host.Port)} }
 
+// lacksProbePath reports whether the endpoint may have an HTTP probe, although its labels have not been read yet. The
+// replicated state tells an HTTP probe from a TCP probe only once all members are upgraded.
+func (o *offer) lacksProbePath(s *ipam.State) bool {
+	if o.Known || o.host.Port == 0 {
+		return false
+	}
+	return o.host.HTTPProbe || !storesPorts(s)
+}
+
+// probeHidesNoName reports whether the endpoint has an HTTP probe, but no service for the probe to decide about.
+func (e *Endpoint) probeHidesNoName() bool { return e.ProbePath != "" && e.Service == "" }
+
 // applyProbe sets the readiness from the probes' results. A detached endpoint is not ready.
 func (o *offer) applyProbe(ready map[target]bool) {
-	if o.host.Port == 0 {
+	if o.host.Port == 0 || o.probeHidesNoName() {
 		return
 	}
 	if is, probed := ready[o.target()]; probed || !o.Attached {
@@ -81,7 +95,7 @@ func (o *offer) validFor(e *Endpoint, siblings []Endpoint, ready map[target]bool
 	if dirty[e.Addr] || slices.ContainsFunc(siblings, func(s Endpoint) bool { return dirty[s.Addr] }) {
 		return false
 	}
-	if e.Port == 0 {
+	if e.Port == 0 || e.probeHidesNoName() {
 		return true
 	}
 	is, probed := ready[o.target()]

@@ -41,10 +41,11 @@ type Endpoint struct {
 	Multihomed bool // The container has requested other networks too.
 	// Known is true once the agent has read the container's labels. Until then the fields below are unset, and the endpoint
 	// keeps its previous names and service.
-	Known   bool
-	Names   ipam.LeaseNames
-	Service string // If empty, readiness applies to the container's own name.
-	Port    uint16 // the TCP port to probe for readiness, or 0 for no probe
+	Known     bool
+	Names     ipam.LeaseNames
+	Service   string // If empty, a TCP probe applies to the container's own name, and an HTTP probe to no name.
+	Port      uint16 // the TCP port to probe for readiness, or 0 for no probe
+	ProbePath string // if set, the probe is an HTTP request for this path
 	// Health is Docker's health status. It determines readiness if Service is set and Port is not.
 	Health dockerstate.Health
 	// Position orders the endpoints of one container: 0 for its first network.
@@ -83,6 +84,7 @@ type Announcer struct {
 
 	mu        sync.Mutex              // guards the fields below
 	ready     map[target]bool         // the latest result for each target that has been probed
+	failures  map[target]string       // why each target's latest probe has failed; empty if it has passed
 	search    map[netip.Addr][]string // the search domains of each container whose resolv.conf has been read
 	fallbacks map[netip.Addr]fallback
 	dirty     map[netip.Addr]bool // keys of search and fallbacks that were set since the last refresh
@@ -93,7 +95,7 @@ func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
 	a := &Announcer{
 		cfg: cfg, wake: make(chan struct{}, 1), announce: make(chan struct{}, 1), reported: make(chan struct{}, 1),
 		ready: map[target]bool{}, search: map[netip.Addr][]string{}, fallbacks: map[netip.Addr]fallback{},
-		dirty: map[netip.Addr]bool{},
+		failures: map[target]string{}, dirty: map[netip.Addr]bool{},
 	}
 	a.latest.Store(&observation{})
 	return a
@@ -131,6 +133,8 @@ func (a *Announcer) Applied(deltas []ipam.Delta) {
 			if d.Lease.Node == a.cfg.Node {
 				chans.Notify(a.announce)
 			}
+		case ipam.NodePut: // after the last member's upgrade, the named ports can be stored
+			chans.Notify(a.announce)
 		case ipam.ServicePut: // the endpoint may have changed again since the proposal
 			if (Report{Subnets: a.latest.Load().subnets}).covers(d.Addr) {
 				chans.Notify(a.announce)
@@ -147,21 +151,16 @@ func (a *Announcer) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { a.replicate(ctx) })
-	probes := map[target]context.CancelFunc{}
+	probes := newProber(a.setReady)
+	defer probes.wait()
 	var next time.Time // the earliest time of the next refresh
 	var last *observation
 	var lastChange time.Time
 	for ctx.Err() == nil {
 		began := time.Now()
 		o, changed := a.refresh(false)
-		for t, attached := range o.targets {
-			if attached && probes[t] == nil {
-				probing, stop := context.WithCancel(ctx)
-				probes[t] = stop
-				tasks.Go(func() { a.probe(probing, t) })
-			}
-		}
-		a.endProbes(probes, o.targets)
+		probes.update(ctx, o.targets)
+		a.pruneResults(o.targets)
 		if oldest := began.Add(-refreshBurst); next.Before(oldest) {
 			next = oldest
 		}
@@ -184,25 +183,6 @@ func (a *Announcer) Run(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// endProbes stops probing the endpoints that were removed or detached. A detached container is not ready, and stays so until
-// a probe of its next task succeeds.
-func (a *Announcer) endProbes(probes map[target]context.CancelFunc, targets map[target]bool) {
-	for t, stop := range probes {
-		if !targets[t] {
-			stop()
-			delete(probes, t)
-		}
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	maps.DeleteFunc(a.ready, func(t target, _ bool) bool { _, there := targets[t]; return !there })
-	for t, attached := range targets {
-		if !attached {
-			a.ready[t] = false
-		}
-	}
 }
 
 // resume loads this node's hosts from the saved zone, and rebuilds the report.
@@ -238,7 +218,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	a.mu.Unlock()
 	o := &observation{
 		subnets: subnets, attached: make(map[netip.Addr]*offer, len(endpoints)),
-		offers: make([]*offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: zone.StoppedServices{},
+		offers: make([]*offer, 0, len(endpoints)), targets: map[target]probeSpec{}, ready: ready, stopped: zone.StoppedServices{},
 		pending: map[netip.Addr]bool{}, local: local,
 	}
 	several := siblings(endpoints, a.saved)
@@ -249,6 +229,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 			if force || next == nil || !next.validFor(e, all, ready, dirty) {
 				next = &offer{Endpoint: *e, siblings: all}
 				next.host, next.service = a.describe(s, *e)
+				next.probeSuspended = next.lacksProbePath(s)
 				next.applyProbe(ready)
 				next.host = a.withView(next.host, *e, all, search)
 				next.host = a.withFallback(next.host, *e, all, fallbacks)
@@ -305,7 +286,8 @@ func (a *Announcer) describe(s *ipam.State, e Endpoint) (zone.Host, ipam.Service
 	}
 	if service.Port != 0 {
 		was, _ := before()
-		service.Ready = was.Port == e.Port && !was.Unready
+		wasReady := was.Port == e.Port && !was.Unready
+		service.Ready = wasReady || e.probeHidesNoName()
 	} else if service.Name != "" && e.Health != dockerstate.Healthy {
 		was, _ := before()
 		service.Ready = e.Health == dockerstate.HealthUnknown && len(was.Services) > 0 && !was.Unready

@@ -1,26 +1,16 @@
 package feeder
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"net"
+	"maps"
 	"net/netip"
-	"syscall"
-	"time"
+	"slices"
 
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
-const (
-	// probeSoon is the interval between probes while a container is not ready. probePause is the interval once it is
-	// ready. A replica that closes its port stays in DNS answers until the next probe, so for up to probePause.
-	probeSoon, probePause = 100 * time.Millisecond, 250 * time.Millisecond
-	// probeTime is the timeout of a probe. A container becomes unready after probeMisses consecutive timeouts, or after a
-	// single refused connection.
-	probeTime   = time.Second
-	probeMisses = 2
-)
+// This file keeps the results of the readiness probes. probe.go runs the probes.
 
 // target is a port whose readiness is probed.
 type target struct {
@@ -28,45 +18,73 @@ type target struct {
 	at    netip.AddrPort
 }
 
-// probe repeatedly checks whether a container accepts TCP connections, until ctx ends.
-func (a *Announcer) probe(ctx context.Context, t target) {
-	var misses int
-	for ctx.Err() == nil {
-		ready, sure := acceptsConnection(ctx, t.at)
-		misses++
-		if ready {
-			misses = 0
-		}
-		pause := probePause
-		if sure || misses >= probeMisses {
-			a.setReady(ctx, t, ready)
-			if !ready {
-				pause = probeSoon
-			}
-		}
-		chans.Sleep(ctx, pause)
-	}
+// probeSpec says whether and how a target is probed.
+type probeSpec struct {
+	attached bool
+	path     string // the path of an HTTP probe; empty for a TCP probe
+	// suspended is true while the target may have an HTTP probe whose path is unknown. The target then keeps its
+	// readiness, because a TCP probe would take a standby for ready.
+	suspended bool
 }
 
-// setReady records the result of a probe, unless the probe has been ended.
-func (a *Announcer) setReady(ctx context.Context, t target, ready bool) {
+// setReady records the result of a probe, unless the probe has been ended. failure is empty if the probe has passed.
+func (a *Announcer) setReady(ctx context.Context, t target, failure string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if was, probed := a.ready[t]; ctx.Err() == nil && (!probed || was != ready) {
+	if ctx.Err() != nil {
+		return
+	}
+	a.failures[t] = failure
+	ready := failure == ""
+	if was, probed := a.ready[t]; !probed || was != ready {
 		a.ready[t] = ready
 		a.Changed()
 	}
 }
 
-// acceptsConnection reports whether a TCP connection to the address succeeds. sure is false if the attempt failed for any reason other
-// than a refused connection.
-func acceptsConnection(ctx context.Context, at netip.AddrPort) (yes, sure bool) {
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
-	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", at.String())
-	if err != nil {
-		return false, errors.Is(err, syscall.ECONNREFUSED)
+// pruneResults forgets the results of removed targets. A detached container is not ready, and stays so until a probe of
+// its next task succeeds.
+func (a *Announcer) pruneResults(targets map[target]probeSpec) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.ready, func(t target, _ bool) bool { _, exists := targets[t]; return !exists })
+	maps.DeleteFunc(a.failures, func(t target, _ string) bool { return !targets[t].attached })
+	for t, spec := range targets {
+		if !spec.attached {
+			a.ready[t] = false
+		}
 	}
-	_ = c.Close()
-	return true, true
+}
+
+// Notice explains why DNS does not answer as the labels of the endpoint at addr ask, for example because its readiness
+// probe fails. It returns "" if there is nothing to explain, or if the address has another owner.
+func (a *Announcer) Notice(owner ipam.Owner, addr netip.Addr) string {
+	o := a.latest.Load().attached[addr]
+	if o == nil || o.Owner != owner {
+		return ""
+	}
+	a.mu.Lock()
+	failure := a.failures[o.target()]
+	a.mu.Unlock()
+	failsProbe := o.host.Port != 0 && o.host.Unready
+	if failure != "" || failsProbe {
+		return "not ready: " + cmp.Or(failure, "no probe has passed yet")
+	}
+	isReplicated := true
+	if o.Names.Ports != "" {
+		a.cfg.View(func(s *ipam.State) { isReplicated = storesPorts(s) })
+	}
+	if !isReplicated {
+		return "other nodes answer for its named ports once all nodes are upgraded"
+	}
+	return ""
+}
+
+// storesPorts reports whether all members can read the fields of ipam.NamedPortsLevel. Routers read no log entries.
+func storesPorts(s *ipam.State) bool {
+	isTooOld := func(n ipam.Node) bool {
+		readsLog := !n.Removed && n.Role != ipam.RoleRouter
+		return readsLog && n.Version.Level() < ipam.NamedPortsLevel
+	}
+	return !slices.ContainsFunc(slices.Collect(s.Nodes()), isTooOld)
 }

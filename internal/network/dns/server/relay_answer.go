@@ -46,6 +46,10 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	if a.Ours && s.zone.HidesFromDocker(r.Client, strings.TrimSuffix(name, "."), network, isDockerNetwork) {
 		return s.withDockerAddrs(a, r), true
 	}
+	// Docker knows no readiness probes, and would answer with the container that fails its probe.
+	if a.Withheld {
+		return s.withDockerAddrs(a, r), true
+	}
 	if !a.Ours || a.Code != dns.RcodeSuccess || len(a.RRs)+len(addrs) == 0 {
 		return zone.Answer{}, false
 	}
@@ -151,7 +155,8 @@ func (s *Server) resolveAs(q dns.Question, name string, client netip.Addr) (a zo
 	}
 	records := a.RRs
 	if a.Ours && q.Qtype != dns.TypeA {
-		records = s.zone.Resolve(dns.Question{Name: name, Qtype: dns.TypeA, Qclass: q.Qclass}, client).RRs
+		ipv4 := s.zone.Resolve(dns.Question{Name: name, Qtype: dns.TypeA, Qclass: q.Qclass}, client)
+		records, a.Withheld = ipv4.RRs, ipv4.Withheld
 	}
 	for _, rr := range records {
 		if record, ok := rr.(*dns.A); ok {

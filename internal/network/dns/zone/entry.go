@@ -68,7 +68,7 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 	for _, a := range addrs {
 		h := z.hosts.get(a)
 		best, seen := bestOfProject[h.Project]
-		rank, withheld := z.rankAs(n, h)
+		rank, withheld := z.rankAs(full, n, h)
 		isBestSoFar := !seen || rank < best
 		if !withheld && !isHidden(a) && isBestSoFar {
 			bestOfProject[h.Project] = rank
@@ -88,7 +88,7 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 			}
 			e.Source, e.Shared = "host", isShared
 		}
-		if rank, withheld := z.rankAs(n, h); withheld || rank > bestOfProject[h.Project] {
+		if rank, withheld := z.rankAs(full, n, h); withheld || rank > bestOfProject[h.Project] {
 			e.State = omittedState(rank)
 		}
 		if isHidden(a) {

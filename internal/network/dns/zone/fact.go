@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/base/namedport"
 	"stellar.io/stellar/ipam"
 )
 
@@ -46,6 +47,10 @@ type Host struct {
 	Services []string `json:"services,omitempty"`
 	Port     uint16   `json:"port,omitempty"`
 	Unready  bool     `json:"unready,omitempty"`
+	// HTTPProbe is true if Unready comes from an HTTP probe, and so applies only to Services.
+	HTTPProbe bool `json:"httpProbe,omitempty"`
+	// Ports are the ports that the label stellar.io/ports declares.
+	Ports namedport.List `json:"ports,omitempty"`
 	// AAAA: it asks for AAAA records and has its IPv6 address.
 	AAAA bool `json:"aaaa,omitempty"`
 	// Secondary are its own names besides Name. Aliases are answered as Services are.
@@ -112,6 +117,7 @@ func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool)
 	h := Host{
 		Addr: l.Addr, Network: l.Subnet.Network, Node: l.Node, Owner: l.Owner.ID,
 		Port: svc.Port, Unready: svc.Name != "" && !svc.Ready, AAAA: names.AAAA,
+		HTTPProbe: names.HTTPProbe, Ports: namedport.List(names.Ports),
 		Project: names.Project, CNINetwork: strings.ToLower(names.CNINetwork), Marks: marksOf(names),
 	}
 	own := addNames(nil, slices.Concat([]string{cmp.Or(names.Primary, l.Hostname)}, ipam.SplitNames(names.Secondary), []string{NameOf("", l.Owner.ID)}))

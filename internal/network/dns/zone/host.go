@@ -23,7 +23,7 @@ func (h Host) WellFormed() bool {
 		return false
 	}
 	namesFit := len(strings.Join(names, ",")) <= 2*ipam.MaxNameList+4*maxName
-	textsFit := len(texts) <= 4*maxName
+	textsFit := len(texts) <= 4*maxName && len(h.Ports) <= ipam.MaxNameList
 	return namesFit && textsFit && !strings.ContainsFunc(texts, unicode.IsControl)
 }
 
@@ -33,9 +33,9 @@ func (h Host) Equal(o Host) bool {
 	if !sameLocation || !sameContainer {
 		return false
 	}
-	sameReadiness := h.Port == o.Port && h.Unready == o.Unready
+	sameReadiness := h.Port == o.Port && h.Unready == o.Unready && h.HTTPProbe == o.HTTPProbe
 	sameAttachment := h.AAAA == o.AAAA && h.CNINetwork == o.CNINetwork && h.Marks == o.Marks
-	if !sameReadiness || !sameAttachment {
+	if !sameReadiness || !sameAttachment || h.Ports != o.Ports {
 		return false
 	}
 	sameNames := slices.Equal(h.Services, o.Services) && slices.Equal(h.Secondary, o.Secondary) && slices.Equal(h.Aliases, o.Aliases)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unique"
 
+	"stellar.io/stellar/internal/base/namedport"
 	"stellar.io/stellar/ipam"
 )
 
@@ -33,6 +34,8 @@ type hostGroup struct {
 	node                         ipam.NodeID
 	network, project, cniNetwork string
 	marks                        Marks
+	ports                        namedport.List
+	httpProbe                    bool
 }
 
 // localHost holds the Host fields that are set only for containers on this node.
@@ -45,7 +48,7 @@ type localHost struct {
 // set stores h, whose address is IPv4.
 func (t hostTable) set(h Host) {
 	p := &packedHost{
-		group: unique.Make(hostGroup{h.Node, h.Network, h.Project, h.CNINetwork, h.Marks}), owner: h.Owner,
+		group: unique.Make(hostGroup{h.Node, h.Network, h.Project, h.CNINetwork, h.Marks, h.Ports, h.HTTPProbe}), owner: h.Owner,
 		names: slices.Concat([]string{h.Name}, h.Secondary, h.Services, h.Aliases),
 		port:  h.Port, unready: h.Unready, aaaa: h.AAAA,
 		secondary: uint16(len(h.Secondary)), services: uint16(len(h.Services)),
@@ -75,7 +78,7 @@ func (t hostTable) get(a netip.Addr) (h Host) {
 	}
 	g := p.group.Value()
 	h.Addr, h.Node, h.Network, h.Project, h.CNINetwork = a, g.node, g.network, g.project, g.cniNetwork
-	h.Marks = g.marks
+	h.Marks, h.Ports, h.HTTPProbe = g.marks, g.ports, g.httpProbe
 	h.Name, h.Owner, h.Port, h.Unready, h.AAAA = p.names[0], p.owner, p.port, p.unready, p.aaaa
 	services := 1 + int(p.secondary)
 	aliases := services + int(p.services)

@@ -3,7 +3,6 @@ package zone
 import (
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -22,6 +21,8 @@ type Answer struct {
 	Override bool
 	// OverridesOtherTypes is true if the query goes upstream, although an override gives the client the name's addresses.
 	OverridesOtherTypes bool
+	// Withheld is true if an A answer omits a container because of its readiness probe.
+	Withheld bool
 }
 
 const Reverse = ".in-addr.arpa."
@@ -107,13 +108,15 @@ func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) Answ
 	}
 	switch q.Qtype {
 	case dns.TypeA, dns.TypeANY:
-		for _, a := range z.rotated(z.addrs(full, client)) {
+		var addrs []netip.Addr
+		addrs, out.Withheld = z.bestAddrs(full, client)
+		for _, a := range z.rotated(addrs) {
 			out.RRs = append(out.RRs, &dns.A{Hdr: header(owner, dns.TypeA), A: a.AsSlice()})
 		}
 	case dns.TypeAAAA:
 		out.RRs = append(out.RRs, addressRecords(owner, q.Qtype, z.addrs6(full, client))...)
 	case dns.TypeSRV:
-		z.ports(&out, owner, full, client)
+		z.addSRV(&out, owner, full, client)
 	case dns.TypeSOA:
 		if full == Domain {
 			out.RRs = append(out.RRs, Authority())
@@ -128,20 +131,23 @@ func (z *Zone) exists(full string) bool {
 	if z.names.has(full) || full == Domain {
 		return true
 	}
-	if service, _, ok := portName(full); ok {
-		return z.names.has(service)
-	}
-	if rest, ok := strings.CutPrefix(full, "_tcp."); ok {
-		return z.names.has(rest)
+	if prefix, name := cutPortPrefix(full); prefix != "" {
+		return z.names.has(name)
 	}
 	_, ok := z.addrName(full)
 	return ok
 }
 
 // addrs returns the addresses of a name's records and of its best replicas; see Rank.
-func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
+func (z *Zone) addrs(full string, client netip.Addr) []netip.Addr {
+	list, _ := z.bestAddrs(full, client)
+	return list
+}
+
+// bestAddrs is like addrs, and also reports whether a replica was withheld because of its readiness probe.
+func (z *Zone) bestAddrs(full string, client netip.Addr) (list []netip.Addr, anyWithheld bool) {
 	if h, ok := z.addrName(full); ok {
-		return []netip.Addr{h.Addr}
+		return []netip.Addr{h.Addr}, false
 	}
 	for _, r := range z.records[full] {
 		if r.Addr.Is4() {
@@ -158,7 +164,8 @@ func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
 	for _, a := range z.candidates(full, client, slices.Compact(all)) {
 		h := z.hosts.get(a)
 		z.noteAsked(h.Node)
-		rank, withheld := z.rankAs(n, h)
+		rank, withheld := z.rankAs(full, n, h)
+		anyWithheld = anyWithheld || withheld
 		if withheld || rank > best {
 			continue
 		}
@@ -167,40 +174,7 @@ func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
 		}
 		list = append(list, a)
 	}
-	return list
-}
-
-// ports answers for _PORT._tcp.NAME: where each address of NAME has that port. PORT is a
-// number, or any word for the port that the container itself has named.
-func (z *Zone) ports(out *Answer, owner, full string, client netip.Addr) {
-	name, word, ok := portName(full)
-	if !ok {
-		return
-	}
-	number, err := strconv.ParseUint(word, 10, 16)
-	for _, a := range z.rotated(z.addrs(name, client)) {
-		h, port := z.hosts.get(a), uint16(number)
-		if err != nil {
-			port = h.Port
-		}
-		if h.Name == "" || port == 0 {
-			continue
-		}
-		target := HostName(AddrLabel(a), h.Network)
-		out.RRs = append(out.RRs, &dns.SRV{Hdr: header(owner, dns.TypeSRV), Weight: 1, Port: port, Target: target})
-		out.Extra = append(out.Extra, &dns.A{Hdr: header(target, dns.TypeA), A: a.AsSlice()})
-		out.Extra = append(out.Extra, addressRecords(target, dns.TypeAAAA, []netip.Addr{z.aaaaOf(h, client)})...)
-	}
-}
-
-// portName takes _PORT._tcp.NAME apart.
-func portName(full string) (name, port string, ok bool) {
-	if full == "" || full[0] != '_' {
-		return "", "", false
-	}
-	port, rest, _ := strings.Cut(full[1:], ".")
-	name, ok = strings.CutPrefix(rest, "_tcp.")
-	return name, port, ok
+	return list, anyWithheld
 }
 
 // AddrLabel returns the first label of the name that addrName reads.

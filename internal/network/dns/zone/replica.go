@@ -17,7 +17,7 @@ const (
 	RankPreferred Rank = iota
 	RankDraining
 	RankUnhealthy // Docker's health check has not passed, or the container is paused
-	RankNotReady  // the port named in the label stellar.io/ready accepts no connections
+	RankNotReady  // the probe of the label stellar.io/ready fails
 	RankUnreachable
 	RankDead
 )
@@ -55,10 +55,14 @@ func RankReplica(h *Host, m MachineState) (rank Rank, withheld bool) {
 	return rank, withheld
 }
 
-// rankAs rates how suitable container h is as an answer to a query for the name n. A lower rank is better. If withheld
-// is true, the container fails its readiness probe and must be left out of the answer. The caller has locked z.
-func (z *Zone) rankAs(n name, h Host) (rank Rank, withheld bool) {
-	if h.Unready {
+// rankAs rates how suitable container h is as an answer to a query for the name full, whose index entry is n. A
+// lower rank is better. If withheld is true, the container fails its readiness probe and must be left out of the answer.
+// The caller has locked z.
+func (z *Zone) rankAs(full string, n name, h Host) (rank Rank, withheld bool) {
+	if h.Unready && h.HTTPProbe {
+		// An HTTP probe decides only about the service's name. A standby keeps its aliases, so that its peers reach it.
+		h.Unready = slices.ContainsFunc(h.Services, func(service string) bool { return HostName(service, h.Network) == full })
+	} else if h.Unready {
 		// An unready container must still resolve by its own name, so readiness counts only for a service name or an
 		// alias. n.ready lists the containers that use the queried name in that way. A container that is named after
 		// its service has no separate name, so its readiness always counts.

@@ -167,12 +167,3 @@ func (z *Zone) isTaken(short string) bool {
 	full := short + "." + Domain
 	return full == ownHostName || z.hasData(full)
 }
-
-// cutPortPrefix splits the SRV prefix "_PORT._tcp." or "_tcp." from a name.
-func cutPortPrefix(full string) (prefix, name string) {
-	name, _, ok := portName(full)
-	if !ok {
-		name = strings.TrimPrefix(full, "_tcp.")
-	}
-	return full[:len(full)-len(name)], name
-}

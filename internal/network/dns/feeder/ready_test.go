@@ -1,0 +1,141 @@
+package feeder
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/ipam"
+)
+
+// failureUnless returns the failure text of a probe, which is empty if the probe passes.
+func failureUnless(passes bool) string {
+	if passes {
+		return ""
+	}
+	return "status 503"
+}
+
+const standbyAddr = "172.16.0.2"
+
+// standby returns an endpoint with an alias, a named port and an HTTP probe.
+func standby(service string) Endpoint {
+	e := endpointAt("pg2", standbyAddr)
+	e.Service, e.Port, e.ProbePath = service, 8008, "/primary"
+	e.Names = ipam.LeaseNames{Aliases: "pg", Ports: "sql:5432", HTTPProbe: true}
+	return e
+}
+
+func targetOf(e Endpoint) target { return target{e.Owner, netip.AddrPortFrom(e.Addr, e.Port)} }
+
+func (b *agentBed) probed(e Endpoint, passes bool) {
+	b.announcer.setReady(b.t.Context(), targetOf(e), failureUnless(passes))
+	b.sync()
+}
+
+func (b *agentBed) wantNotice(e Endpoint, want string) {
+	b.t.Helper()
+	if got := b.announcer.Notice(e.Owner, e.Addr); got != want {
+		b.t.Errorf("the notice is %q, want %q", got, want)
+	}
+}
+
+func TestHTTPProbeDecidesOnlyAboutTheService(t *testing.T) {
+	t.Parallel()
+	b, e := newAgentBed(t), standby("db")
+	b.endpoints = []Endpoint{e}
+	b.mark("pg2", standbyAddr, ipam.Attached)
+	b.sync()
+	b.want("not probed", "db=", "pg2="+standbyAddr, "pg="+standbyAddr)
+	b.wantNotice(e, "not ready: no probe has passed yet")
+
+	b.probed(e, false)
+	b.want("standby", "db=", "pg2="+standbyAddr, "pg="+standbyAddr)
+	b.wantNotice(e, "not ready: status 503")
+	b.wantNotice(endpointAt("former", standbyAddr), "")
+
+	b.probed(e, true)
+	b.want("promoted", "db="+standbyAddr)
+	b.wantNotice(e, "")
+}
+
+func TestHTTPProbeWithoutServiceHidesNoName(t *testing.T) {
+	t.Parallel()
+	b, e := newAgentBed(t), standby("")
+	b.endpoints = []Endpoint{e}
+	b.mark("pg2", standbyAddr, ipam.Attached)
+	b.sync()
+	b.want("not probed", "pg2="+standbyAddr, "pg="+standbyAddr)
+	b.probed(e, false)
+	b.want("failed", "pg2="+standbyAddr, "pg="+standbyAddr)
+	b.wantNotice(e, "not ready: status 503")
+}
+
+// TestStandbyGetsNoTCPProbe restarts the agent while containerd is down. The agent then knows the probe's port but not
+// its path, and a standby accepts connections at that port.
+func TestStandbyGetsNoTCPProbe(t *testing.T) {
+	t.Parallel()
+	for _, hasOldMember := range []bool{false, true} {
+		b, e := newAgentBed(t), standby("db")
+		if hasOldMember {
+			b.setVersionOfB("old (level 8)")
+		}
+		b.endpoints = []Endpoint{e}
+		b.mark("pg2", standbyAddr, ipam.Attached)
+		b.probed(e, false)
+
+		unread := endpointAt("pg2", standbyAddr)
+		unread.Known = false
+		b.restart()
+		b.endpoints = []Endpoint{unread}
+		wantSuspended := func(when string) {
+			o, _ := b.announcer.refresh(false)
+			if spec := o.targets[targetOf(e)]; !spec.suspended {
+				t.Errorf("old member %t, %s: the probe is %+v", hasOldMember, when, spec)
+			}
+		}
+		wantSuspended("by the replicated state")
+		b.sync()
+		wantSuspended("by the saved zone")
+		b.want("labels unread", "db=", "pg="+standbyAddr)
+
+		b.endpoints = []Endpoint{e}
+		o, _ := b.announcer.refresh(false)
+		if spec := o.targets[targetOf(e)]; spec != (probeSpec{attached: true, path: "/primary"}) {
+			t.Errorf("old member %t, labels read: the probe is %+v", hasOldMember, spec)
+		}
+	}
+}
+
+func (b *agentBed) setVersionOfB(v ipam.Version) {
+	b.apply(ipam.RegisterNode{Node: nodeB, Name: "beta", MachineID: "b", Address: "192.0.2.2:9640", Version: v, Mode: ipam.ModeBridge})
+}
+
+func TestNamedPortsWaitForTheLastUpgrade(t *testing.T) {
+	t.Parallel()
+	b, e := newAgentBed(t), standby("db")
+	b.setVersionOfB("old (level 8)")
+	b.endpoints = []Endpoint{e}
+	b.mark("pg2", standbyAddr, ipam.Attached)
+	b.probed(e, true)
+	lease, _ := b.state.Lease(e.Addr)
+	if got := b.state.LeaseNames(lease); got != (ipam.LeaseNames{Aliases: "pg"}) {
+		t.Errorf("with an old member, the state has %+v", got)
+	}
+	if notice := b.announcer.Notice(e.Owner, e.Addr); !strings.Contains(notice, "once all nodes are upgraded") {
+		t.Errorf("with an old member, the notice is %q", notice)
+	}
+
+	<-b.announcer.announce
+	b.setVersionOfB(ipam.VersionOf("new"))
+	upgraded, _ := b.state.Node(nodeB)
+	b.announcer.Applied([]ipam.Delta{ipam.NodePut{Node: upgraded}})
+	if len(b.announcer.announce) == 0 {
+		t.Error("the upgrade causes no proposal")
+	}
+	b.sync()
+	if got := b.state.LeaseNames(lease); got != e.Names {
+		t.Errorf("after the upgrade, the state has %+v", got)
+	}
+	b.wantNotice(e, "")
+}
