@@ -307,10 +307,12 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// A file of an earlier release keeps its meaning, also without the key.
-func TestDockerIsWatchedByNewInstallations(t *testing.T) {
+func TestDockerIsWatchedUnlessTheFileIgnoresIt(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]bool{DefaultFile(): false, `node-name = "old"`: true, "[containerd]\nignore-namespaces = []": false} {
+	for text, want := range map[string]bool{
+		DefaultFile(): false, `node-name = "web"`: false,
+		"[containerd]\nignore-namespaces = []": false, "[containerd]\nignore-namespaces = ['moby']": true,
+	} {
 		path := filepath.Join(t.TempDir(), "config.toml")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

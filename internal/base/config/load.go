@@ -102,8 +102,6 @@ func resolve(src Source) (Config, error) {
 	case err != nil:
 		return Config{}, fmt.Errorf("configuration: %w", err)
 	default:
-		// The file may be from a release whose default ignored Docker.
-		cfg.Containerd.IgnoreNamespaces = []string{"k8s.io", "moby", "buildkit"}
 		if err := Decode(path, data, &cfg); err != nil {
 			return Config{}, err
 		}
