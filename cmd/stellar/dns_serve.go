@@ -22,6 +22,7 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/feeder"
 	dnsserver "stellar.io/stellar/internal/network/dns/server"
@@ -129,7 +130,7 @@ func releaseMemory() {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	debug.SetGCPercent(min(max(int(100*dnsGarbage/m.HeapAlloc), dnsMinGCPercent), dnsMaxGCPercent))
-	dnsserver.ReleaseProgram()
+	procfs.ReleaseProgram()
 }
 
 // listen waits for the process before to let the socket go. It does not make the socket's directory:

@@ -9,8 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -62,21 +60,19 @@ func stopDNS(ctx context.Context, cfg config.Config) error {
 
 // dnsServersOf returns the PIDs of the `stellar dns serve` processes that use the given zone file.
 func dnsServersOf(zone string) (pids []int) {
-	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
-	for _, file := range files {
-		cmdline, _ := os.ReadFile(file) // empty if the process has ended
-		args := strings.Split(string(cmdline), "\x00")
-		isDNSServer := len(args) >= 7 && args[1] == "dns" && args[2] == "serve"
-		if !isDNSServer || args[5] != "--state" || args[6] != zone {
+	all, _ := procfs.Processes(procfs.Root) // Without a list of processes, no server is found.
+	for _, process := range all {
+		args := process.Arguments()
+		isDNSServer := len(args) >= 6 && args[0] == "dns" && args[1] == "serve"
+		if !isDNSServer || args[4] != "--state" || args[5] != zone {
 			continue
 		}
 		// A matching path is not enough, because a DNS server in a container can use the same path for a different
 		// directory. Check that the process sees the same state directory as this command does.
-		proc := filepath.Dir(file)
-		theirs, errTheirs := os.Stat(filepath.Join(proc, "root", filepath.Dir(zone)))
+		theirs, errTheirs := os.Stat(filepath.Join(process.Dir, "root", filepath.Dir(zone)))
 		ours, errOurs := os.Stat(filepath.Dir(zone))
-		if pid, err := strconv.Atoi(filepath.Base(proc)); errors.Join(err, errTheirs, errOurs) == nil && os.SameFile(theirs, ours) {
-			pids = append(pids, pid)
+		if errors.Join(errTheirs, errOurs) == nil && os.SameFile(theirs, ours) {
+			pids = append(pids, process.PID)
 		}
 	}
 	return pids

@@ -8,10 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 var (
@@ -57,7 +58,7 @@ func commandLine(args []string) string {
 		if strings.Contains(strings.ToUpper(arg), tokenPrefix) {
 			arg = "TOKEN"
 		}
-		words = append(words, runline.Quote(arg))
+		words = append(words, shellescape.Quote(arg))
 	}
 	return strings.Join(words, " ")
 }

@@ -57,7 +57,8 @@ var owners = map[string][]string{
 	"github.com/cilium/ebpf":          {"internal/linux/fastpath"},
 	"github.com/chromedp/":            {}, // browser tests alone
 	"github.com/mdlayher/":            {"internal/linux/..."},
-	"github.com/prometheus/procfs":    {"internal/linux/...", "events", "agent", "internal/diagnose/...", "internal/testx/..."},
+	"github.com/prometheus/procfs":    {"internal/linux/...", "internal/enginestate/...", "events", "agent", "internal/diagnose/...", "internal/testx/..."},
+	"k8s.io/":                         {"internal/base/versions"},
 	"github.com/google/nftables":      {"internal/linux/rules", "internal/testx/..."},
 	"connectrpc.com/connect":          {"api/..."},
 	"github.com/prometheus/client_":   {"raftstore/telemetry", "agent", "internal/observe/...", "internal/node"},

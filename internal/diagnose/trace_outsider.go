@@ -4,11 +4,12 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/service/catalog"
 )
 
@@ -109,7 +110,7 @@ func errOutside(c api.ContainerNetworks) error {
 	}
 	switch onNode := "on node " + c.Node + ": "; {
 	case !c.Running:
-		return refuse("does not run", onNode+"`docker start "+runline.Quote(c.Name)+"`")
+		return refuse("does not run", onNode+"`docker start "+shellescape.Quote(c.Name)+"`")
 	case c.OptedOut:
 		return refuse("is in no Stellar network, because its label stellar.io/network declines that", "create it again without that label")
 	case len(c.Networks) > 0:

@@ -7,8 +7,9 @@ import (
 	"net/netip"
 	"slices"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/ipam"
 )
@@ -43,7 +44,7 @@ func (p *Parts) joinFix(container, network string) string {
 	if !isInDocker && network == ipam.DefaultNetwork { // Docker has no network of that name.
 		return "add " + container + " to a bridge network too, and use its address or its name in that network"
 	}
-	fix := fmt.Sprintf("docker network connect %s %s", runline.Quote(dockerName), runline.Quote(container))
+	fix := fmt.Sprintf("docker network connect %s %s", shellescape.Quote(dockerName), shellescape.Quote(container))
 	if !isInDocker {
 		fix = "stellar docker connect " + network + " && " + fix
 	}

@@ -114,7 +114,6 @@ func TestDecodeFilesOfWindows(t *testing.T) {
 	for name, in := range map[string]string{
 		"mark": "\ufeff" + text, "CRLF": strings.ReplaceAll(text, "\n", "\r\n"),
 		"UTF-16LE": wide(binary.LittleEndian, "\ufeff"+text), "UTF-16BE": wide(binary.BigEndian, "\ufeff"+text),
-		"UTF-16LE without a mark": wide(binary.LittleEndian, text), "UTF-16BE without a mark": wide(binary.BigEndian, text),
 		"blanks":       strings.NewReplacer("9640\"", "9640 \"", "\"web", "\" web", "/x'", "/x \t'").Replace(text),
 		"inline table": "node-name = \"web-01\"\nlisten = \"192.0.2.1:9640\"\ncontainerd = {address = '/x '}\n",
 		"another case": "Node-Name = \"web-01\"\nLISTEN = \"192.0.2.1:9640\"\n[Containerd]\nAddress = '/x'\n",

@@ -95,21 +95,13 @@ func Reader(r io.Reader) io.Reader {
 // Text returns data in UTF-8, without a byte-order mark. An error names the line that is
 // in another encoding.
 func Text(data []byte) ([]byte, error) {
-	var plain transform.Transformer = encoding.Nop.NewDecoder()
-	if len(data) > 1 && (data[0] == 0) != (data[1] == 0) {
-		// What we read begins with a letter or a sign of ASCII: this is UTF-16 without a mark.
-		order := unicode.LittleEndian
-		if data[0] == 0 {
-			order = unicode.BigEndian
-		}
-		plain = unicode.UTF16(order, unicode.IgnoreBOM).NewDecoder()
-	}
-	text, _, err := transform.Bytes(unicode.BOMOverride(plain), data)
+	text, err := io.ReadAll(Reader(bytes.NewReader(data)))
 	if err != nil {
 		return nil, err
 	}
 	for n, line := range bytes.Split(text, []byte("\n")) {
-		if !utf8.Valid(line) {
+		// UTF-16 without a byte-order mark can be valid UTF-8, but text has no null bytes.
+		if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
 			return nil, fmt.Errorf("%w: line %d is not UTF-8: save the file as UTF-8", ErrContent, n+1)
 		}
 	}

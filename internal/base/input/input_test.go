@@ -18,29 +18,34 @@ import (
 func TestText(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct{ in, want string }{
-		"plain":                 {"a = \"é\"\n", "a = \"é\"\n"},
-		"empty":                 {"", ""},
-		"mark alone":            {"\ufeff", ""},
-		"mark":                  {"\ufeffa\r\n", "a\r\n"},
-		"UTF-16LE":              {"\xff\xfea\x00\xe9\x00", "aé"},
-		"UTF-16BE":              {"\xfe\xff\x00a\x00\xe9", "aé"},
-		"UTF-16LE without mark": {"a\x00b\x00", "ab"},
-		"UTF-16BE without mark": {"\x00a\x00b", "ab"},
+		"plain":      {"a = \"é\"\n", "a = \"é\"\n"},
+		"empty":      {"", ""},
+		"mark alone": {"\ufeff", ""},
+		"mark":       {"\ufeffa\r\n", "a\r\n"},
+		"UTF-16LE":   {"\xff\xfea\x00\xe9\x00", "aé"},
+		"UTF-16BE":   {"\xfe\xff\x00a\x00\xe9", "aé"},
 	} {
 		got, err := Text([]byte(tt.in))
 		if err != nil || string(got) != tt.want {
 			t.Errorf("%s: %q, %v", name, got, err)
-		}
-		if strings.HasSuffix(name, "without mark") {
-			continue
 		}
 		var stream bytes.Buffer
 		if _, err := stream.ReadFrom(Reader(strings.NewReader(tt.in))); err != nil || stream.String() != tt.want {
 			t.Errorf("%s, as a stream: %q, %v", name, &stream, err)
 		}
 	}
-	if _, err := Text([]byte("a\ncaf\xe9\n")); !errors.Is(err, ErrContent) || !strings.Contains(err.Error(), "line 2 ") {
-		t.Errorf("Latin-1: %v", err)
+}
+
+func TestTextInOtherEncodingIsRefused(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ in, want string }{
+		"Latin-1":               {"a\ncaf\xe9\n", "line 2 is not UTF-8"},
+		"UTF-16LE without mark": {"a\x00b\x00", "line 1 is not UTF-8"},
+		"UTF-16BE without mark": {"\x00a\x00b", "line 1 is not UTF-8"},
+	} {
+		if _, err := Text([]byte(tt.in)); !errors.Is(err, ErrContent) || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: got %v, want %q", name, err, tt.want)
+		}
 	}
 }
 

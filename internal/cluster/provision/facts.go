@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/base/versions"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
 )
@@ -125,7 +126,7 @@ func (f Facts) CheckRequirements() error {
 		return api.Errorf(api.CodeConflict, "%s runs %s, not Linux", f.Host, f.OS)
 	}
 	var problems, hints []string
-	if olderThan(f.Kernel, 5, 10) {
+	if versions.Older(f.Kernel, "5.10") {
 		problems, hints = append(problems, "Linux "+f.Kernel+" is older than 5.10"), append(hints, "upgrade the kernel")
 	}
 	if !f.hasInit() && !f.Running {
@@ -136,20 +137,13 @@ func (f Facts) CheckRequirements() error {
 	case f.Running, slices.Contains(f.MissingPackages(), "containerd"):
 	case f.Containerd == "":
 		problems, hints = append(problems, "containerd is not installed"), append(hints, install)
-	case olderThan(f.Containerd, 1, 6):
+	case versions.Older(f.Containerd, "1.6"):
 		problems, hints = append(problems, "containerd "+f.Containerd+" is older than 1.6"), append(hints, install)
 	}
 	if len(problems) == 0 {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "%s does not meet the requirements: %s", f.Host, strings.Join(problems, "; ")).WithHint(strings.Join(hints, "; "))
-}
-
-// olderThan reports whether version is older than major.minor. It returns false if version cannot be parsed.
-func olderThan(version string, major, minor int) bool {
-	var a, b int
-	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d", &a, &b)
-	return err == nil && slices.Compare([]int{a, b}, []int{major, minor}) < 0
 }
 
 // CheckCluster returns an error if the machine belongs to a different cluster. A fenced machine is accepted, because it

@@ -49,8 +49,5 @@ func (c Config) arguments() []string {
 	return append(args, "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=15", "--", c.Destination)
 }
 
-// quote quotes s as a single shell word.
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-
 // oneLine encodes a script for `printf %b`.
 var oneLine = strings.NewReplacer(`\`, `\\`, "\n", `\n`).Replace

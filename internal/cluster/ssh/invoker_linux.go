@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"os/user"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"stellar.io/stellar/internal/linux/procfs"
@@ -58,17 +57,10 @@ func findInvoker() (invoker, error) {
 // sudoEnviron returns the original environment of the nearest sudo ancestor process, or nil. That environment includes
 // the variables that sudo removes, such as SSH_AUTH_SOCK.
 func sudoEnviron() []string {
-	for pid := os.Getppid(); pid > 1; {
-		dir := "/proc/" + strconv.Itoa(pid)
-		if comm, err := os.ReadFile(dir + "/comm"); err == nil && (string(comm) == "sudo\n" || string(comm) == "sudo-rs\n") {
-			environ, _ := os.ReadFile(dir + "/environ") // empty after an error
-			return strings.FieldsFunc(string(environ), func(r rune) bool { return r == 0 })
+	for ancestor := range procfs.Ancestors() {
+		if name := ancestor.Name(); name == "sudo" || name == "sudo-rs" {
+			return ancestor.Environment()
 		}
-		stat, err := procfs.ReadStat(pid)
-		if err != nil {
-			break
-		}
-		pid = stat.Parent
 	}
 	return nil
 }

@@ -24,6 +24,8 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 )
@@ -111,7 +113,7 @@ func Dial(ctx context.Context, cfg Config) (*Session, error) {
 }
 
 func (s *Session) start() error {
-	cmd := s.user.command(context.Background(), append(s.cfg.arguments(), "sh -c "+quote(boot))...)
+	cmd := s.user.command(context.Background(), append(s.cfg.arguments(), "sh -c "+shellescape.Quote(boot))...)
 	if errors.Is(cmd.Err, exec.ErrNotFound) {
 		return api.Errorf(api.CodeNotFound, "ssh is not installed").WithHint("on Debian: apt install openssh-client")
 	}
@@ -141,7 +143,7 @@ func (s *Session) start() error {
 
 // handshake sends serve.sh to the remote shell, and waits until the script reports that it is ready.
 func (s *Session) handshake() error {
-	s.send(strings.NewReader(oneLine("mark="+s.mark+" boot="+quote(boot)+"\n"+serve) + "\n"))
+	s.send(strings.NewReader(oneLine("mark="+s.mark+" boot="+shellescape.Quote(boot)+"\n"+serve) + "\n"))
 	_, words, err := s.receive()
 	if err != nil {
 		return err
@@ -203,7 +205,7 @@ func (s *Session) Run(ctx context.Context, script string, args ...string) (strin
 func (s *Session) RunInput(ctx context.Context, input io.Reader, size int64, script string, args ...string) (string, error) {
 	prelude := "set --"
 	for _, arg := range args {
-		prelude += " " + quote(arg)
+		prelude += " " + shellescape.Quote(arg)
 	}
 	request := fmt.Sprintf("%s %d %s\n", s.mark, size, oneLine(prelude+"\n"+script))
 	var stdout string

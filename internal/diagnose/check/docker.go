@@ -5,11 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
@@ -108,7 +109,7 @@ func (j *judgement) unconnectedNetworks() {
 	}
 	fix := "stellar docker connect"
 	for _, name := range networks {
-		fix += " " + runline.Quote(name)
+		fix += " " + shellescape.Quote(name)
 	}
 	found := newFinding(api.SeverityWarning, cause.ComposeOverride, affected[0].Who, fmt.Sprintf(format, strings.Join(networks, ", ")), cause.Fix{Text: fix})
 	j.record(affecting(found, "container", names))

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/base/versions"
 )
 
 const (
@@ -17,13 +16,13 @@ const (
 	// entries, a snapshot beside it, and the journal.
 	leastFree = 64 << 20
 	// oldestKernel has pidfd_open, nft's inet family with NAT, and rp_filter by netlink.
-	oldestMajor, oldestMinor = 5, 10
+	oldestKernel = "5.10"
 	// oldestContainerd is the first of the versions that the events of this agent were
 	// written for.
-	oldestContainerdMajor, oldestContainerdMinor = 1, 6
+	oldestContainerd = "1.6"
 	// oldestRuntime of runc and of crun has createRuntime hooks, by which stellar-runc
 	// and nerdctl's own networks are served.
-	oldestRuntimeMajor, oldestRuntimeMinor = 1, 0
+	oldestRuntime = "1.0"
 )
 
 // statusStore is the status check of the Raft log and the journal.
@@ -32,8 +31,8 @@ const statusStore = "store"
 // machine judges what is no part of the network.
 func (j *judgement) machine() {
 	m := j.f.Machine
-	if major, minor, ok := version(m.Release); ok && older(major, minor, oldestMajor, oldestMinor) {
-		j.error(cause.Kernel, m.Release, fmt.Sprintf("the kernel is Linux %s, at least %d.%d is needed", m.Release, oldestMajor, oldestMinor), "install a newer kernel of the distribution")
+	if versions.Older(m.Release, oldestKernel) {
+		j.error(cause.Kernel, m.Release, fmt.Sprintf("the kernel is Linux %s, at least %s is needed", m.Release, oldestKernel), "install a newer kernel of the distribution")
 	}
 	j.kernelFeatures()
 	j.disk()
@@ -107,16 +106,15 @@ func (j *judgement) daemons() {
 		fix := cmp.Or(c.DockerFix, hint.Restart("containerd").String())
 		j.warn(cause.ContainerdDown, c.Address, fmt.Sprintf("containerd does not answer at %s: %s; running containers keep their networks", c.Address, c.Down), fix)
 	}
-	if major, minor, ok := version(c.Version); ok && older(major, minor, oldestContainerdMajor, oldestContainerdMinor) {
-		j.error(cause.ContainerdVersion, c.Version, fmt.Sprintf("containerd is %s, at least %d.%d is needed", c.Version, oldestContainerdMajor, oldestContainerdMinor), "install a newer containerd")
+	if versions.Older(c.Version, oldestContainerd) {
+		j.error(cause.ContainerdVersion, c.Version, fmt.Sprintf("containerd is %s, at least %s is needed", c.Version, oldestContainerd), "install a newer containerd")
 	}
 	for _, r := range m.Runtimes {
-		major, minor, ok := version(r.Version)
 		switch {
 		case r.Problem != "":
 			j.error(cause.NoRuntime, r.Name, fmt.Sprintf("containerd's runtime %s %s: its containers cannot start", r.Name, r.Problem), "install the runtime in a directory of containerd's PATH")
-		case ok && r.Kind != "" && older(major, minor, oldestRuntimeMajor, oldestRuntimeMinor):
-			j.error(cause.NoRuntime, r.Name, fmt.Sprintf("containerd's runtime %s is %s %s, at least %d.%d is needed", r.Name, r.Kind, r.Version, oldestRuntimeMajor, oldestRuntimeMinor), "install a newer "+r.Kind)
+		case r.Kind != "" && versions.Older(r.Version, oldestRuntime):
+			j.error(cause.NoRuntime, r.Name, fmt.Sprintf("containerd's runtime %s is %s %s, at least %s is needed", r.Name, r.Kind, r.Version, oldestRuntime), "install a newer "+r.Kind)
 		}
 	}
 	j.ptrace()
@@ -195,19 +193,4 @@ func (f Facts) DiscoveryAdvice() (advice []string) {
 func partsOf(c api.Check) (problem, fix string) {
 	problem, fix = c.Parts()
 	return problem, cmp.Or(fix, hint.AgentLog().String())
-}
-
-// version reads the first two numbers of a version.
-func version(s string) (major, minor int, ok bool) {
-	parts := strings.SplitN(strings.TrimPrefix(s, "v"), ".", 3)
-	if len(parts) < 2 {
-		return 0, 0, false
-	}
-	major, err1 := strconv.Atoi(parts[0])
-	minor, err2 := strconv.Atoi(strings.TrimRight(parts[1], "+-abcdefghijklmnopqrstuvwxyz~"))
-	return major, minor, err1 == nil && err2 == nil
-}
-
-func older(major, minor, thanMajor, thanMinor int) bool {
-	return major < thanMajor || major == thanMajor && minor < thanMinor
 }

@@ -1,10 +1,11 @@
 package trace
 
 import (
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/engine/docker/plainnet"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 // whatDockerNetwork labels the hop of a plain Docker network.
@@ -22,7 +23,7 @@ func InPlainNetwork(from, to plainnet.Container) api.Trace {
 	network := plainnet.Shared(from.PlainNetworks, to.PlainNetworks)
 	v := unknown("%s and %s are both in Docker's plain network %s on node %s, whose traffic Stellar neither carries nor inspects", from.Name, to.Name, network, to.Node)
 	if !to.Running {
-		v = broken(cause.ServiceStopped, "on node "+to.Node+": docker start "+runline.Quote(to.Name),
+		v = broken(cause.ServiceStopped, "on node "+to.Node+": docker start "+shellescape.Quote(to.Name),
 			"%s, which shares Docker's plain network %s with %s, does not run on node %s", to.Name, network, from.Name, to.Node)
 	}
 	t := api.Trace{From: containerEnd(from), To: containerEnd(to)}

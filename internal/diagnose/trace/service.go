@@ -3,9 +3,10 @@ package trace
 import (
 	"fmt"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/service/inventory"
 )
 
@@ -68,10 +69,10 @@ func serviceVerdict(s api.ServiceInstance) verdict {
 	}
 	who := fmt.Sprintf("the service %s of project %s", s.Service, s.Project)
 	if s.Copy == api.CopyStray {
-		return broken(cause.ServiceStray, "stellar service ls "+runline.Quote(s.Project), "the container of %s on node %s is a stray copy, and is %s", who, s.Node, s.State)
+		return broken(cause.ServiceStray, "stellar service ls "+shellescape.Quote(s.Project), "the container of %s on node %s is a stray copy, and is %s", who, s.Node, s.State)
 	}
 	onNode := "on node " + s.Node + ": "
-	up := onNode + "`stellar compose up -d " + runline.Quote(s.Service) + "` in the project's directory"
+	up := onNode + "`stellar compose up -d " + shellescape.Quote(s.Service) + "` in the project's directory"
 	logs := inventory.EngineCommand(s, "logs --tail 50")
 	switch s.State {
 	case api.ServiceUnknown:

@@ -7,19 +7,20 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/project"
 )
 
 // ForgetHint returns a hint that suggests `stellar service forget` for the project.
 func ForgetHint(name string) string {
-	return "if you have deleted the project, type `stellar service forget " + runline.Quote(name) + "`"
+	return "if you have deleted the project, type `stellar service forget " + shellescape.Quote(name) + "`"
 }
 
 // Forget removes the named project from this machine. It works even if the project's compose files are gone.
@@ -79,9 +80,9 @@ func refuseContainers(ctx context.Context, cl *client.Client, name string) error
 			return api.Errorf(api.CodeConflict, "cannot tell whether project %s still has containers: %s", name, s.Reason).
 				WithHint("start the container engine, and repeat the command")
 		case s.Namespace != dockerstate.Namespace:
-			engineName = "nerdctl --namespace " + runline.Quote(s.Namespace)
+			engineName = "nerdctl --namespace " + shellescape.Quote(s.Namespace)
 		}
-		byEngine[engineName] = append(byEngine[engineName], runline.Quote(s.Name))
+		byEngine[engineName] = append(byEngine[engineName], shellescape.Quote(s.Name))
 	}
 	if len(byEngine) == 0 {
 		return nil

@@ -8,12 +8,13 @@ import (
 	"strings"
 	"sync"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/project"
 )
 
@@ -106,7 +107,7 @@ func (p splitProject) profileFix(service, unwanted string) string {
 		where = "node " + unwanted
 	}
 	return fmt.Sprintf("in the compose file of each machine, give the service %s the setting %s; then on %s, in the project's folder: stellar compose down %s",
-		service, strings.Join(choices, ", or "), where, runline.Quote(service))
+		service, strings.Join(choices, ", or "), where, shellescape.Quote(service))
 }
 
 // profileOf returns a profile that only the services of the given machine have, or "".

@@ -10,9 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 // errTracked means that git already tracks the file. Ignore patterns have no effect on a tracked file.
@@ -25,7 +26,7 @@ func (c *Compose) hideFromGit(ctx context.Context, path string) {
 	defer cancel()
 	switch list, err := excludeFromGit(ctx, path); {
 	case errors.Is(err, errTracked):
-		c.env.Warn("git tracks %s, which is right only for this machine; type `git rm --cached %s`, and commit", path, runline.Quote(path))
+		c.env.Warn("git tracks %s, which is right only for this machine; type `git rm --cached %s`, and commit", path, shellescape.Quote(path))
 	case err != nil:
 		c.env.Warn("cannot make git ignore %s, which is right only for this machine; add it to .gitignore: %v", path, err)
 	case list != "":

@@ -11,9 +11,10 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 // sudo replaces HOME and USER, and drops PWD and the user's own variables. Compose then resolves a mount such
@@ -118,7 +119,7 @@ func (c *Compose) refuseChangesBy(ctx context.Context, variable string, changes 
 		return api.Errorf(api.CodeConflict, "%s mounts %s at %s, and would mount %s instead, because that mount depends on $%s in root's environment; nothing was changed",
 			m.container.name(), m.from, m.target, m.to, variable).
 			WithHint("to keep the mount, begin the command with `sudo " + variable + `="$` + variable + "\"`, or type it without sudo as a member of the group stellar; " +
-				"to change the mount, first type `sudo docker compose up -d --no-deps " + runline.Quote(m.service) + "`, with your -f and -p flags")
+				"to change the mount, first type `sudo docker compose up -d --no-deps " + shellescape.Quote(m.service) + "`, with your -f and -p flags")
 	}
 	return nil
 }

@@ -8,11 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 // recordFiles tells the agent where the project's files are, for `stellar check`. override is "" if none is saved.
@@ -51,10 +52,10 @@ func (c *Compose) composeFiles(override string) *api.ComposeFiles {
 // `cd /srv/shop && COMPOSE_PROFILES=web stellar compose -f prod.yaml`. Call typedCommand before this package overwrites
 // the environment variable COMPOSE_FILE.
 func typedCommand(line *compose.Line) string {
-	words := []string{"cd", runline.Quote(absolute(".")), "&&"}
+	words := []string{"cd", shellescape.Quote(absolute(".")), "&&"}
 	for _, name := range []string{"COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES", "COMPOSE_ENV_FILES"} {
 		if value := os.Getenv(name); value != "" {
-			words = append(words, name+"="+runline.Quote(value))
+			words = append(words, name+"="+shellescape.Quote(value))
 		}
 	}
 	words = append(words, "stellar", "compose")
@@ -63,7 +64,7 @@ func typedCommand(line *compose.Line) string {
 			continue
 		}
 		for _, word := range f.Typed {
-			words = append(words, runline.Quote(word))
+			words = append(words, shellescape.Quote(word))
 		}
 	}
 	return strings.Join(words, " ")

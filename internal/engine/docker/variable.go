@@ -3,7 +3,6 @@ package docker
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -55,9 +54,9 @@ func (c *Compose) inEnvFile(variable string) bool {
 // wasDropped reports whether a program such as sudo removed the environment variable. It looks for the variable in the
 // ancestors of this process. Call wasDropped only for a variable that is empty in this process.
 func wasDropped(variable string) bool {
-	for p, err := procfs.ReadStat(os.Getppid()); err == nil; p, err = procfs.ReadStat(p.Parent) {
-		environment, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.PID)) // The process may have ended.
-		if strings.Contains("\x00"+string(environment), "\x00"+variable+"=") {
+	assigns := func(entry string) bool { return strings.HasPrefix(entry, variable+"=") }
+	for ancestor := range procfs.Ancestors() {
+		if slices.ContainsFunc(ancestor.Environment(), assigns) {
 			return true
 		}
 	}

@@ -6,21 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/versions"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-var (
+const (
 	// minNerdctl is the oldest supported version of nerdctl. mergeNerdctl is the oldest version that can parse
 	// Stellar's override file.
-	minNerdctl   = Version{2, 2}
-	mergeNerdctl = Version{2, 0}
+	minNerdctl   = "2.2"
+	mergeNerdctl = "2.0"
 )
 
 // load reads the project through nerdctl and builds c.plan. If nerdctl rejects the files, load prints nerdctl's message and
@@ -50,9 +49,9 @@ func (c *Compose) load(ctx context.Context) (err error) {
 func (c *Compose) checkVersion(ctx context.Context) error {
 	const upgrade = "get a newer one from https://github.com/containerd/nerdctl/releases, or pass --engine docker"
 	switch version := c.version(ctx); {
-	case version.Before(mergeNerdctl):
+	case versions.Older(version, mergeNerdctl):
 		return api.Errorf(api.CodeNotFound, "`stellar compose` needs nerdctl %s or later, and %s is %s", minNerdctl, c.path, version).WithHint(upgrade)
-	case version.Before(minNerdctl) && c.line.Creates():
+	case versions.Older(version, minNerdctl) && c.line.Creates():
 		c.env.Warn("`stellar compose` supports nerdctl %s or later, and %s is %s: %s", minNerdctl, c.path, version, upgrade)
 	}
 	return nil
@@ -170,22 +169,9 @@ func (c *Command) FindFiles(getenv func(string) string) error {
 	return nil
 }
 
-// Version is nerdctl's major and minor version.
-type Version [2]int
-
-// Before reports whether v is older than other. It returns false if v is unknown.
-func (v Version) Before(other Version) bool { return v[0] > 0 && slices.Compare(v[:], other[:]) < 0 }
-
-func (v Version) String() string { return fmt.Sprintf("%d.%d", v[0], v[1]) }
-
-var versionLine = regexp.MustCompile(`version v?(\d+)\.(\d+)`)
-
-// version returns nerdctl's version, or the zero Version if it cannot be determined.
-func (c *Compose) version(ctx context.Context) (v Version) {
+// version returns nerdctl's version, or "" if nerdctl does not tell.
+func (c *Compose) version(ctx context.Context) string {
 	out, _ := engine.Client{c.path}.Output(ctx, "--version") // If nerdctl cannot run, the next command reports that.
-	if m := versionLine.FindStringSubmatch(string(out)); m != nil {
-		v[0], _ = strconv.Atoi(m[1]) // The pattern matches only digits.
-		v[1], _ = strconv.Atoi(m[2])
-	}
-	return v
+	_, version, _ := strings.Cut(string(out), "version ")
+	return strings.TrimSpace(version)
 }

@@ -8,10 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 // Override returns a compose override file that adapts the project to Stellar. nerdctl merges it with the user's files.
@@ -87,7 +88,7 @@ func (s *service) override(ordered []string) (lines []string) {
 func shellCommand(args []string) string {
 	var words []string
 	for _, arg := range args {
-		words = append(words, runline.Quote(arg))
+		words = append(words, shellescape.Quote(arg))
 	}
 	return strings.Join(words, " ")
 }

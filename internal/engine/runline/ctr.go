@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/publish"
 )
@@ -47,7 +49,7 @@ func (r Line) Ctr(h Host) (commands, obstacles []string, err error) {
 		obstacles = append(obstacles, "arguments to the image's entrypoint (give the entrypoint with --entrypoint)")
 	}
 	if name := r.name(); !ctrID.MatchString(name) || len(name) > 76 {
-		obstacles = append(obstacles, "the name "+Quote(name))
+		obstacles = append(obstacles, "the name "+shellescape.Quote(name))
 	}
 	if len(obstacles) > 0 {
 		slices.Sort(obstacles)
@@ -73,7 +75,7 @@ func (r Line) ctrNetwork() (args, obstacles []string, err error) {
 	case len(ours) == 0 && slices.Equal(theirs, []string{"host"}):
 		args = append(args, "--net-host")
 	case len(theirs) > 0 && !slices.Equal(theirs, []string{"none"}):
-		obstacles = append(obstacles, "--network "+Quote(strings.Join(theirs, ",")))
+		obstacles = append(obstacles, "--network "+shellescape.Quote(strings.Join(theirs, ",")))
 	case len(ours) > 0:
 		args = append(args, NewLabel(labels.Network, strings.Join(ours, ",")).Args...)
 	}
@@ -109,7 +111,7 @@ func (r Line) ctrArgs(h Host) (args, obstacles []string) {
 		case !isSwitch:
 			values := ctrValues(f, h)
 			if values == nil {
-				obstacles = append(obstacles, "--"+f.Name+" "+Quote(f.Value))
+				obstacles = append(obstacles, "--"+f.Name+" "+shellescape.Quote(f.Value))
 			}
 			for _, value := range values {
 				args = append(args, same, value)
@@ -163,11 +165,7 @@ func bindMount(volume string, h Host) []string {
 }
 
 func shellLine(parts ...[]string) string {
-	args := slices.Concat(parts...)
-	for i, arg := range args {
-		args[i] = Quote(arg)
-	}
-	return strings.Join(args, " ")
+	return shellescape.QuoteCommand(slices.Concat(parts...))
 }
 
 // name returns the container ID to pass to ctr. It defaults to the image's base name, because ctr does not generate IDs.
@@ -191,17 +189,4 @@ func fullName(image string) string {
 		image += ":latest"
 	}
 	return image
-}
-
-// Quote makes an argument safe to paste into a shell.
-func Quote(arg string) string {
-	plain := func(r rune) bool {
-		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
-		isDigit := r >= '0' && r <= '9'
-		return isLetter || isDigit || strings.ContainsRune("-_./:=,@%+", r)
-	}
-	if arg != "" && !strings.ContainsFunc(arg, func(r rune) bool { return !plain(r) }) {
-		return arg
-	}
-	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 }

@@ -17,7 +17,7 @@ func TestCtr(t *testing.T) {
 		{in: "nginx", want: pull + nginx + run + "true " + nginx + " nginx"},
 		{in: "--rm=false docker.io/nginx", want: pull + nginx + run + "true " + nginx + " nginx"},
 		{in: "-d --name web -p 8080:80 -p 53 --net a --net b -v /srv:/data:ro -e A=it's --entrypoint sh ghcr.io/me/app:1 -c $A",
-			want: pull + "ghcr.io/me/app:1" + run + `a,b --label stellar.io/publish=8080:80,53 --detach --mount type=bind,src=/srv,dst=/data,options=rbind:ro --env 'A=it'\''s' ghcr.io/me/app:1 web sh -c '$A'`},
+			want: pull + "ghcr.io/me/app:1" + run + `a,b --label stellar.io/publish=8080:80,53 --detach --mount type=bind,src=/srv,dst=/data,options=rbind:ro --env 'A=it'"'"'s' ghcr.io/me/app:1 web sh -c '$A'`},
 		{in: "-n prod --pull never --network host --cap-add net_admin,CAP_NET_RAW me/app@sha256:0",
 			want: "sudo ctr --namespace prod run --net-host --cap-add CAP_NET_ADMIN --cap-add CAP_NET_RAW docker.io/me/app@sha256:0 app"},
 		{in: "redis --appendonly yes", obstacles: "arguments to the image's entrypoint (give the entrypoint with --entrypoint)"},

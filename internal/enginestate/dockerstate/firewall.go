@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/netip"
 	"os"
@@ -14,6 +15,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/base/versions"
 )
 
 const defaultConfigFile = "/etc/docker/daemon.json"
@@ -33,11 +37,15 @@ func (a *API) FilteredBridges(ctx context.Context) ([]Bridge, error) {
 	if a.DaemonPID() == "" {
 		return nil, nil
 	}
-	pid := findDaemon("/proc")
-	if pid == "" {
+	daemon, runs := findDaemon()
+	if !runs {
 		return nil, nil
 	}
-	if writes, err := writesRules(filepath.Join("/proc", pid)); err != nil || !writes {
+	args, err := daemon.CmdLine()
+	if err != nil {
+		return nil, err
+	}
+	if writes, err := writesRules(fmt.Sprintf("/proc/%d", daemon.PID), args); err != nil || !writes {
 		return nil, err
 	}
 	var networks []listedNetwork
@@ -82,13 +90,9 @@ func (n listedNetwork) bridge() (b Bridge, ok bool) {
 }
 
 // writesRules reports whether the option "iptables" is on in the dockerd whose directory in /proc is process. Docker's
-// API does not reveal the option, so it is read from the command line and the configuration file.
-func writesRules(process string) (bool, error) {
-	commandLine, err := os.ReadFile(filepath.Join(process, "cmdline"))
-	if err != nil {
-		return false, err
-	}
-	args, file := strings.Split(string(commandLine), "\x00"), defaultConfigFile
+// API does not reveal the option, so it is read from the command line args and the configuration file.
+func writesRules(process string, args []string) (bool, error) {
+	file := defaultConfigFile
 	for i, arg := range args {
 		switch name, value, hasValue := strings.Cut(arg, "="); {
 		case name == "--iptables" && hasValue:
@@ -108,8 +112,11 @@ func writesRules(process string) (bool, error) {
 		return false, err
 	}
 	config := struct{ Iptables bool }{Iptables: true}
-	text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\uFEFF"))) // dockerd accepts a byte order mark.
-	if len(text) == 0 {
+	text, err = io.ReadAll(input.Reader(bytes.NewReader(text))) // dockerd accepts a byte order mark.
+	if err != nil {
+		return false, fmt.Errorf("read %s: %w", file, err)
+	}
+	if len(bytes.TrimSpace(text)) == 0 {
 		return true, nil
 	}
 	if err := json.Unmarshal(text, &config); err != nil {
@@ -124,7 +131,5 @@ func (a *API) MajorVersion(ctx context.Context) int {
 	if a.DaemonPID() == "" || a.Get(ctx, "/version", "", &answer) != nil {
 		return 0
 	}
-	first, _, _ := strings.Cut(answer.Version, ".")
-	major, _ := strconv.Atoi(first) // It is 0 for a development build.
-	return major
+	return versions.Major(answer.Version)
 }

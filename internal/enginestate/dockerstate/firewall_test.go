@@ -29,7 +29,7 @@ func TestWritesRules(t *testing.T) {
 		{args: "--config-file=/srv/docker.json", file: usual, content: off, want: true},
 	} {
 		process := t.TempDir()
-		files := map[string]string{"cmdline": strings.ReplaceAll("dockerd "+tt.args+" ", " ", "\x00")}
+		files := map[string]string{}
 		if tt.file != "" {
 			files[tt.file] = tt.content
 		}
@@ -42,7 +42,7 @@ func TestWritesRules(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got, err := writesRules(process); got != tt.want || (err != nil) != tt.fails {
+		if got, err := writesRules(process, strings.Fields("dockerd "+tt.args)); got != tt.want || (err != nil) != tt.fails {
 			t.Errorf("%+v: got %t, %v", tt, got, err)
 		}
 	}

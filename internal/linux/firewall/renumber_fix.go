@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/internal/base/cause"
 )
 
@@ -60,11 +62,11 @@ func (u *update) iptablesCommands() (commands []string) {
 		rule = slices.Concat([]string{"-m", "iprange", "!", e.side.rangeOption, first.String() + "-" + last.String()}, rule)
 	}
 	if len(u.exemptions) > 0 {
-		commands = append(commands, fmt.Sprintf("%s%s -R %s %d %s", c.Program, c.option(), c.Name, u.index+1, shellWords(rule...)))
+		commands = append(commands, fmt.Sprintf("%s%s -R %s %d %s", c.Program, c.option(), c.Name, u.index+1, shellescape.QuoteCommand(rule)))
 	}
 	for _, substitutions := range u.copies {
 		copied := substituteIptables(rule, substitutions)
-		commands = append(commands, fmt.Sprintf("%s%s -I %s %d %s", c.Program, c.option(), c.Name, u.position+1, shellWords(copied...)))
+		commands = append(commands, fmt.Sprintf("%s%s -I %s %d %s", c.Program, c.option(), c.Name, u.position+1, shellescape.QuoteCommand(copied)))
 	}
 	return commands
 }
@@ -102,14 +104,14 @@ func (u *update) nftCommands() (commands []string) {
 		rule = fmt.Sprintf("%s != %s %s", e.side.address, e.address, rule)
 	}
 	if len(u.exemptions) > 0 {
-		commands = append(commands, "nft "+shellWords(fmt.Sprintf("replace rule %s handle %d %s", chain, c.Rules[u.index].Handle, rule)))
+		commands = append(commands, "nft "+shellescape.Quote(fmt.Sprintf("replace rule %s handle %d %s", chain, c.Rules[u.index].Handle, rule)))
 	}
 	for _, substitutions := range u.copies {
 		copied, ok := substituteNFT(rule, substitutions)
 		if !ok {
 			return nil
 		}
-		commands = append(commands, "nft "+shellWords(fmt.Sprintf("insert rule %s position %d %s", chain, c.Rules[u.position].Handle, copied)))
+		commands = append(commands, "nft "+shellescape.Quote(fmt.Sprintf("insert rule %s position %d %s", chain, c.Rules[u.position].Handle, copied)))
 	}
 	return commands
 }
@@ -150,19 +152,4 @@ func substituteElements(rule string, s substitution) string {
 		}
 		return address
 	})
-}
-
-var plainShellWord = regexp.MustCompile(`^[\w!+,./:=@-]+$`)
-
-// shellWords joins words, and quotes each word that a shell would split or expand.
-func shellWords(list ...string) string {
-	var quoted []string
-	for _, word := range list {
-		hasHistoryExpansion := word != "!" && strings.Contains(word, "!")
-		if !plainShellWord.MatchString(word) || hasHistoryExpansion {
-			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-		quoted = append(quoted, word)
-	}
-	return strings.Join(quoted, " ")
 }

@@ -150,12 +150,12 @@ func TestOutdatedFixes(t *testing.T) {
 		{
 			"the bridge, and the last rule first", []Renumbering{shop},
 			[]string{"INPUT -i br-0123456789ab -p udp -j ACCEPT", `INPUT -s 172.18.0.0/16 -m comment --comment "it's $x" -j DROP`},
-			[]string{`iptables-nft -I INPUT 2 -s 10.79.240.0/20 -m comment --comment 'it'\''s $x' -j DROP`, "iptables-nft -I INPUT 1 -i br-st1111 -p udp -j ACCEPT"},
+			[]string{`iptables-nft -I INPUT 2 -s 10.79.240.0/20 -m comment --comment 'it'"'"'s $x' -j DROP`, "iptables-nft -I INPUT 1 -i br-st1111 -p udp -j ACCEPT"},
 		},
 		{
 			"a negation", []Renumbering{shop},
 			[]string{"INPUT ! -s 172.16.0.0/12 -p tcp -j DROP"},
-			[]string{"iptables-nft -R INPUT 1 -m iprange ! --src-range 10.79.240.0-10.79.255.255 ! -s 172.16.0.0/12 -p tcp -j DROP"},
+			[]string{"iptables-nft -R INPUT 1 -m iprange '!' --src-range 10.79.240.0-10.79.255.255 '!' -s 172.16.0.0/12 -p tcp -j DROP"},
 		},
 		{
 			"a mark for a VPN", []Renumbering{shop},
@@ -185,7 +185,7 @@ func TestOutdatedFixes(t *testing.T) {
 			"a fix that shifts another rule comes last", []Renumbering{shop},
 			[]string{"INPUT -s 10.0.0.0/8 -p udp -j DROP", "INPUT ! -d 172.16.0.0/12 -p tcp -j DROP", "INPUT -s 172.16.0.0/12 -p udp -j ACCEPT"},
 			[]string{
-				"iptables-nft -R INPUT 2 -m iprange ! --dst-range 10.79.240.0-10.79.255.255 ! -d 172.16.0.0/12 -p tcp -j DROP",
+				"iptables-nft -R INPUT 2 -m iprange '!' --dst-range 10.79.240.0-10.79.255.255 '!' -d 172.16.0.0/12 -p tcp -j DROP",
 				"iptables-nft -I INPUT 1 -s 10.79.240.0/20 -p udp -j ACCEPT",
 			},
 		},

@@ -9,15 +9,14 @@ import (
 	"iter"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/procfs"
 )
 
 // Outward returns the source address of the host's outgoing IPv4 traffic. If that traffic goes through a VPN, Outward
@@ -64,14 +63,8 @@ func isWire(name string) bool {
 // defaultInterfaces returns the interfaces that have a default route in the main table, most preferred first. This
 // finds the physical uplink even while a VPN carries the traffic, because VPNs usually leave the original default route
 // in place.
-func defaultInterfaces() (names []string) {
-	// Avoid /proc/net, because it shows the main thread's namespace, which a library may have changed.
-	text, _ := os.ReadFile("/proc/thread-self/net/route") // empty after an error
-	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
-			names = append(names, f[0])
-		}
-	}
+func defaultInterfaces() []string {
+	names, _ := procfs.DefaultInterfaces() // The list is empty after an error.
 	return names
 }
 

@@ -1,19 +1,21 @@
 package procfs
 
 import (
-	"fmt"
-	"os"
 	"slices"
 	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 // CgroupPaths returns the path of a process's cgroup in each hierarchy, or nil if the process has exited.
 func CgroupPaths(pid int) (paths []string) {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
-	for line := range strings.Lines(string(text)) {
-		if fields := strings.SplitN(strings.TrimSpace(line), ":", 3); len(fields) == 3 {
-			paths = append(paths, fields[2])
-		}
+	proc, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil
+	}
+	cgroups, _ := proc.Cgroups() // The process may have exited since.
+	for _, cgroup := range cgroups {
+		paths = append(paths, cgroup.Path)
 	}
 	return paths
 }

@@ -6,9 +6,10 @@ import (
 	"errors"
 	"slices"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
@@ -274,7 +275,7 @@ func refuseRival(call api.DockerConnection, spec api.DockerNetworkSpec, all conn
 	}
 	for name, c := range all {
 		if name != spec.Name && c.Network == spec.Network {
-			return refuse(name, "first type `stellar docker disconnect "+runline.Quote(name)+"`")
+			return refuse(name, "first type `stellar docker disconnect "+shellescape.Quote(name)+"`")
 		}
 	}
 	for name, n := range h.networks {

@@ -10,9 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/project"
 )
 
@@ -61,7 +62,7 @@ func hintInsteadOfCreating(spec api.DockerNetworkSpec, saved records, cluster Cl
 	}
 	if h.info.Swarm.hidesOverlays() {
 		// A local bridge with the same name would hide a Swarm overlay from this machine's containers.
-		create := fmt.Sprintf("docker network create --internal=%t %s", stellar.Internal, runline.Quote(spec.Name))
+		create := fmt.Sprintf("docker network create --internal=%t %s", stellar.Internal, shellescape.Quote(spec.Name))
 		return "this machine is a Swarm worker, where Docker hides unused overlay networks; if the network is no overlay, type `" + create + "` and repeat the command"
 	}
 	return ""

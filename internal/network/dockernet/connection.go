@@ -3,8 +3,9 @@ package dockernet
 import (
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
@@ -96,7 +97,7 @@ func (i isolation) mismatchWith(s StellarNetwork) mismatch {
 // suspension returns the reason why the connection is suspended, or the zero mismatch if the connection is active.
 func (c connection) suspension(name string, cluster Cluster) mismatch {
 	s, exists := cluster.Networks[c.Network]
-	reconnect := "type `stellar docker connect " + runline.Quote(name) + "`"
+	reconnect := "type `stellar docker connect " + shellescape.Quote(name) + "`"
 	switch {
 	case c.Cluster != cluster.ID:
 		return mismatch{"it was connected in this machine's former cluster", reconnect}
@@ -104,7 +105,7 @@ func (c connection) suspension(name string, cluster Cluster) mismatch {
 		return mismatch{"the Stellar network " + c.Network + " no longer exists", reconnect}
 	case !s.Subnet.IsValid():
 		if s.Project != "" && strings.HasPrefix(name, s.Project+"_") { // A machine needs --join for another machine's project.
-			reconnect = "to share the project " + s.Project + " with its other machines, type `stellar docker connect " + runline.Quote(name) + " --join`"
+			reconnect = "to share the project " + s.Project + " with its other machines, type `stellar docker connect " + shellescape.Quote(name) + " --join`"
 		}
 		return mismatch{"this machine has no subnet in the Stellar network " + c.Network, reconnect}
 	case c.Seen.ID == "":
@@ -122,7 +123,7 @@ func (c connection) problem(name string, cluster Cluster) problem {
 		return problem{}
 	}
 	p := problemf("Docker's connected network %s does not reach other machines, because %s", name, m.cause)
-	disconnect := "stellar docker disconnect " + runline.Quote(name)
+	disconnect := "stellar docker disconnect " + shellescape.Quote(name)
 	if c.Seen.ID == "" { // Only a network that exists can be connected again.
 		return p.withCommand(disconnect)
 	}

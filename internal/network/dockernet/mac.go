@@ -3,8 +3,8 @@ package dockernet
 import (
 	"net"
 	"net/netip"
-	"strconv"
-	"strings"
+
+	"stellar.io/stellar/internal/base/versions"
 )
 
 // randomMACsSince is the first major version of Docker that gives containers random MAC addresses. Earlier versions
@@ -20,10 +20,8 @@ func (h host) couldHavePicked(address string, n network) bool {
 	if mac[0] == 0x02 && mac[1] == 0x42 && n.subnet().Contains(netip.AddrFrom4([4]byte(mac[2:]))) {
 		return true
 	}
-	majorText, _, _ := strings.Cut(h.info.ServerVersion, ".")
-	major, err := strconv.Atoi(majorText)
 	isLocalUnicast := mac[0]&0x03 == 0x02
-	return err == nil && major >= randomMACsSince && isLocalUnicast
+	return versions.Major(h.info.ServerVersion) >= randomMACsSince && isLocalUnicast
 }
 
 // uncertainMACs returns the fixed MAC addresses in network n whose origin is unclear: either the user or Docker could

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 // problem describes what is wrong with one Docker network or container. The zero value means that nothing is wrong.
@@ -64,7 +65,7 @@ func uncreatedProblem(name, daemonFailure, fix string) problem {
 func connectCommand(names ...string) string {
 	command := "stellar docker connect"
 	for _, name := range names {
-		command += " " + runline.Quote(name)
+		command += " " + shellescape.Quote(name)
 	}
 	return command
 }

@@ -6,8 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/internal/base/ula"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/linux/exitroute"
 	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/portforward"
@@ -99,7 +100,7 @@ func reconnectFix(s *ipam.State, network string, members map[string]string) stri
 		if members[name] != network {
 			continue
 		}
-		command := "stellar docker connect " + runline.Quote(name)
+		command := "stellar docker connect " + shellescape.Quote(name)
 		if n, _ := s.Network(network); n.Project.Name != "" && strings.HasPrefix(name, n.Project.Name+"_") {
 			command += " --join" // Other machines have the project.
 		}

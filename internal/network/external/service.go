@@ -13,10 +13,11 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/ident"
 	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
@@ -56,7 +57,7 @@ func (s Service) AddCommand() string {
 func RemoveCommand(names ...string) string {
 	var commands []string
 	for _, name := range slices.Sorted(slices.Values(names)) {
-		commands = append(commands, "stellar service rm "+runline.Quote(name)) // A name may come from another node.
+		commands = append(commands, "stellar service rm "+shellescape.Quote(name)) // A name may come from another node.
 	}
 	return strings.Join(commands, " && ")
 }

@@ -6,8 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/project"
 )
@@ -70,7 +71,7 @@ func composeSettingsNotice(c dockernet.Candidate, n Network) string {
 		return ""
 	}
 	return fmt.Sprintf("network %s gets Docker's default settings; if a compose file on this machine declares it with a subnet, IPv6 or driver options, "+
-		"or if compose objects to its labels, type `docker network rm %s` before `docker compose up`; the connection stays", c.Name, runline.Quote(c.Name))
+		"or if compose objects to its labels, type `docker network rm %s` before `docker compose up`; the connection stays", c.Name, shellescape.Quote(c.Name))
 }
 
 var joinHint = "to make them one project, in which each service's name leads to its containers on all machines: " + api.HintRepeat("--join")
@@ -78,7 +79,7 @@ var joinHint = "to make them one project, in which each service's name leads to 
 // keepApartHint says how to keep a local project apart from another machine's project of the same name. It does not
 // suggest another project name, because compose would then give the services new, empty volumes.
 func (r connectRequest) keepApartHint(name string) string {
-	network := runline.Quote(name + "-" + r.node)
+	network := shellescape.Quote(name + "-" + r.node)
 	return fmt.Sprintf("to keep unrelated projects apart, leave this project's networks unconnected, type `docker network create %s && stellar docker connect %[1]s`, "+
 		"and add that network as an external one to the services that other machines must reach", network)
 }
@@ -92,7 +93,7 @@ func (r connectRequest) refuseStray(name string, s project.Stray, firstJoin bool
 			WithHint(fmt.Sprintf("in the project's folder on %s, type `stellar compose down %s` to remove that copy, or `stellar compose up -d --join %[2]s` to run both copies with separate data; then repeat the command", s.Node, s.Service))
 	}
 	hint := fmt.Sprintf("to use the data on %s, type `docker stop %s` here; to use this machine's data, type `stellar compose down %s` in the project's folder on %[1]s; then repeat the command",
-		homes, runline.Quote(s.Container), s.Service)
+		homes, shellescape.Quote(s.Container), s.Service)
 	if firstJoin {
 		hint = r.keepApartHint(name) + ". If they are one project: " + hint
 	}

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/ipam"
 )
 
@@ -39,7 +40,7 @@ func (c *connector) disconnectCommand() string {
 	command := "stellar docker disconnect"
 	for _, candidate := range c.candidates {
 		if candidate.Changed {
-			command += " " + runline.Quote(candidate.Name)
+			command += " " + shellescape.Quote(candidate.Name)
 		}
 	}
 	return command

@@ -7,9 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
@@ -141,7 +142,7 @@ func (b *Backend) leaveDisconnected(ctx context.Context, p *Parts, o api.DockerC
 	switch {
 	case err != nil:
 		return fmt.Sprintf("this machine keeps its subnet in the Stellar network %s (%v); when `stellar status` shows a leader, type `stellar docker disconnect %s` again",
-			n.Name, err, runline.Quote(o.Name))
+			n.Name, err, shellescape.Quote(o.Name))
 	case len(down.Kept) > 0 && !m.hasOnlyExternalServices(n):
 		return fmt.Sprintf("this machine stays in the Stellar network %s, where containers still have addresses; see `stellar ps`", n.Name)
 	}

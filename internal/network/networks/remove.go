@@ -5,11 +5,12 @@ import (
 	"errors"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/ipam"
 )
 
@@ -73,7 +74,7 @@ func disconnectCommand(all []api.DockerNetwork, network string) (_ hint.Command,
 	var names []string
 	for _, n := range all {
 		if n.State == api.DockerConnected && n.Network == network {
-			names = append(names, runline.Quote(n.Name))
+			names = append(names, shellescape.Quote(n.Name))
 		}
 	}
 	return hint.Run("stellar docker disconnect " + strings.Join(names, " ")), len(names) > 0

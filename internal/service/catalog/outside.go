@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/service/inventory"
@@ -81,7 +82,7 @@ func (in listInput) joinFix(c inventory.Container, node string, local *inventory
 	if isInOwnDocker || access.isManaged {
 		steps.DockerNetwork = ownName
 	} else if otherName := in.reportedDockerName(); otherName != "" {
-		return fmt.Sprintf("on node %s: stellar docker connect %s", node, runline.Quote(otherName))
+		return fmt.Sprintf("on node %s: stellar docker connect %s", node, shellescape.Quote(otherName))
 	}
 	return steps.fix(c.Name, node, network)
 }

@@ -6,8 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/service/inventory"
 )
@@ -81,9 +82,9 @@ func (u unrouted) fix(container, node, network string) string {
 	switch {
 	case u.Service != "":
 		return fmt.Sprintf("in the compose file, add the external network %.128s to the networks of the service %.128s; then on node %s, in the project's folder: %s %.128s",
-			network, u.Service, node, up, runline.Quote(u.Service))
+			network, u.Service, node, up, shellescape.Quote(u.Service))
 	case u.DockerNetwork != "":
-		return fmt.Sprintf("on node %s: docker network connect %s %s", node, runline.Quote(network), runline.Quote(container))
+		return fmt.Sprintf("on node %s: docker network connect %s %s", node, shellescape.Quote(network), shellescape.Quote(container))
 	}
 	return fmt.Sprintf("on node %s, create the container again with %s in its label stellar.io/network", node, network)
 }

@@ -5,9 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/membership"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/ipam"
 )
@@ -53,11 +54,11 @@ func dockerAdvice(leases []ipam.Lease, networks []api.DockerNetwork) string {
 	for _, l := range leases {
 		carriers := slices.DeleteFunc(slices.Clone(networks), func(n api.DockerNetwork) bool { return n.Network != l.Subnet.Network })
 		if len(carriers) == 0 {
-			labelled = append(labelled, runline.Quote(dockerstate.ShortID(l.Owner.ID)))
+			labelled = append(labelled, shellescape.Quote(dockerstate.ShortID(l.Owner.ID)))
 		}
 		for _, n := range carriers {
 			if n.State == api.DockerConnected {
-				connected = append(connected, runline.Quote(n.Name))
+				connected = append(connected, shellescape.Quote(n.Name))
 			} else {
 				hasManaged = true
 			}

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 	"stellar.io/stellar/internal/network/dns/zone"
@@ -73,7 +74,7 @@ func startCommand(c Container) string {
 	if !isOfCtr(c) {
 		return EngineCommand(api.ServiceInstance{Namespace: c.Namespace, Name: c.Name}, "start")
 	}
-	ctr, id := "ctr --namespace "+runline.Quote(c.Namespace), runline.Quote(c.ID)
+	ctr, id := "ctr --namespace "+shellescape.Quote(c.Namespace), shellescape.Quote(c.ID)
 	start := fmt.Sprintf("%s task start -d %s", ctr, id)
 	if hasExitedTask := c.State == api.ServiceCompleted || c.State == api.ServiceCrashed; hasExitedTask {
 		return fmt.Sprintf("%s task rm %s && %s", ctr, id, start)

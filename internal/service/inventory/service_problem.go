@@ -6,10 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/project"
 )
@@ -44,7 +45,7 @@ func problemOf(s api.ServiceInstance, all []api.ServiceInstance, placements []ap
 		return finding(cause.ServiceStray,
 			fmt.Sprintf("has a stray copy on %s (container %s); no name or forwarded port leads to the copy, because the data is on %s",
 				s.Node, s.Name, cmp.Or(strings.Join(dataNodes, " and "), "another machine")),
-			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s", runline.Quote(s.Service)))
+			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s", shellescape.Quote(s.Service)))
 	case s.State == api.ServiceCrashed && s.Reason == reasonNotStarted:
 		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+EngineCommand(s, "start"))
 	case s.State == api.ServiceCrashed:
@@ -84,7 +85,7 @@ func isAbsentOn(nodes []string, s api.ServiceInstance, all []api.ServiceInstance
 
 // finishMove returns the fix that records a service for the node of its stray copy, without the words that name that node.
 func finishMove(stray api.ServiceInstance, formerNodes []string) string {
-	service := runline.Quote(stray.Service)
+	service := shellescape.Quote(stray.Service)
 	fix := fmt.Sprintf(", in the project's folder, after you have stopped the container and copied its volumes from %s: stellar compose up -d %s", strings.Join(formerNodes, " or "), service)
 	for _, node := range formerNodes {
 		fix += fmt.Sprintf("; then on node %s, in the project's folder: stellar compose down %s", node, service)
@@ -114,12 +115,12 @@ func exitText(s api.ServiceInstance) string {
 // EngineCommand returns the docker or nerdctl command line that applies verb to the instance's container. The command
 // works in any directory.
 func EngineCommand(s api.ServiceInstance, verb string) string {
-	program := "nerdctl --namespace " + runline.Quote(s.Namespace)
+	program := "nerdctl --namespace " + shellescape.Quote(s.Namespace)
 	switch s.Namespace {
 	case dockerstate.Namespace:
 		program = "docker"
 	case "default":
 		program = "nerdctl"
 	}
-	return program + " " + verb + " " + runline.Quote(s.Name)
+	return program + " " + verb + " " + shellescape.Quote(s.Name)
 }

@@ -5,9 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/project"
@@ -72,7 +73,7 @@ func (c cluster) startFix(f ipam.PortForward, start string) string {
 	}
 	up := "stellar compose up -d"
 	if !pin.ByLabel && pin.Service != "" {
-		up += " " + runline.Quote(pin.Service)
+		up += " " + shellescape.Quote(pin.Service)
 	}
 	return "to start the target, type in the project's folder " + hint.Run(up).On(node).Quoted()
 }

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
@@ -25,7 +26,7 @@ func PinCommand(f api.PortForward, selector string) string {
 	return AddCommand(f) + pinFlag(selector)
 }
 
-func pinFlag(selector string) string { return " --pin " + runline.Quote(selector) }
+func pinFlag(selector string) string { return " --pin " + shellescape.Quote(selector) }
 
 // resolveName fills in the Target and the Network of f, given the values of --network and --pin. The stored port keeps
 // its network, unless --pin selects a target that runs only in other networks.

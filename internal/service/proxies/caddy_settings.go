@@ -40,7 +40,7 @@ var understoodCaddySettings = []caddySetting{
 }
 
 func inspectCaddy(proc process) Proxy {
-	flags := traefik.StaticFromFlags(proc.arguments())
+	flags := traefik.StaticFromFlags(proc.Arguments())
 	valueOf := func(s caddySetting) string { return cmp.Or(proc.getenv(s.variable), flags[s.flag]) }
 	p := Proxy{Program: Caddy, ReadsLabels: true, caddy: caddyLabels{
 		prefix:       valueOf(caddyLabelPrefix),
@@ -54,7 +54,7 @@ func inspectCaddy(proc process) Proxy {
 		p.ReadsLabels = false
 		p.gaps = append(p.gaps, Gap{Reason: "it runs in server mode, and gets its sites from a controller", Fix: fixAskCaddy})
 	}
-	p.gaps = append(p.gaps, unfollowed(unfollowedCaddySettings(flags, proc.environment()), fixAskCaddy)...)
+	p.gaps = append(p.gaps, unfollowed(unfollowedCaddySettings(flags, proc.Environment()), fixAskCaddy)...)
 	return p
 }
 

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
 	"go.yaml.in/yaml/v3"
+
+	"stellar.io/stellar/internal/base/input"
 )
 
 const (
@@ -51,7 +54,9 @@ func fileGap(noun, name string, err error) Gap {
 // decodeDocument decodes a YAML or TOML file, and returns its size with the aliases expanded. It drops the decoders'
 // errors, because they quote the file.
 func decodeDocument(name string, text []byte) (document map[string]any, size int, err error) {
-	text = bytes.TrimPrefix(text, []byte("\ufeff"))
+	if text, err = io.ReadAll(input.Reader(bytes.NewReader(text))); err != nil {
+		return nil, 0, errMalformed
+	}
 	if strings.EqualFold(path.Ext(name), ".toml") {
 		if toml.Unmarshal(text, &document) != nil {
 			return nil, 0, errMalformed

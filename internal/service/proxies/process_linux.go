@@ -1,7 +1,6 @@
 package proxies
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -30,28 +28,13 @@ var (
 	errAbsoluteLink = errors.New("is behind an absolute link")
 )
 
-// process is a process's directory under /proc. If the process exits, its methods return empty results.
-type process string
-
-func (p process) name() string {
-	text, _ := os.ReadFile(string(p) + "/comm")
-	return strings.TrimSpace(string(text))
-}
-
-func (p process) list(file string) []string {
-	text, _ := os.ReadFile(string(p) + "/" + file)
-	return strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00")
-}
-
-// arguments returns the command line without the program's name.
-func (p process) arguments() []string { return p.list("cmdline")[1:] }
-
-func (p process) environment() []string { return p.list("environ") }
+// process reads the settings and files of a process. If the process exits, its methods return empty results.
+type process struct{ procfs.Process }
 
 // variables returns the environment by name. As in a Go program, the first of two equal names counts.
 func (p process) variables() map[string]string {
 	values := map[string]string{}
-	for _, variable := range slices.Backward(p.environment()) {
+	for _, variable := range slices.Backward(p.Environment()) {
 		key, value, _ := strings.Cut(variable, "=")
 		values[key] = value
 	}
@@ -62,7 +45,7 @@ func (p process) getenv(key string) string { return p.variables()[key] }
 
 // listeningPorts implements Proxy.ListeningPorts.
 func (p process) listeningPorts(protocol string) (ports []int, err error) {
-	addrs, err := procfs.ListenersOf(string(p), protocol)
+	addrs, err := procfs.ListenersOf(p.Dir, protocol)
 	for _, addr := range addrs {
 		if !addr.Addr().IsLoopback() {
 			ports = append(ports, int(addr.Port()))
@@ -72,8 +55,9 @@ func (p process) listeningPorts(protocol string) (ports []int, err error) {
 	return slices.Compact(ports), err
 }
 
-func (p process) netNS() uint64 {
-	info, err := os.Stat(string(p) + "/ns/net")
+// netNSOf returns the inode of the network namespace of the process with the given directory, or 0 if the process has exited.
+func netNSOf(dir string) uint64 {
+	info, err := os.Stat(dir + "/ns/net")
 	if err != nil {
 		return 0
 	}
@@ -82,27 +66,18 @@ func (p process) netNS() uint64 {
 
 // started returns the time at which the process began, or the zero Time if that is unknown.
 func (p process) started() time.Time {
-	const (
-		startField = 19 // starttime in proc_pid_stat(5), counted from the field after the name
-		clockTick  = 10 * time.Millisecond
-	)
-	text, _ := os.ReadFile(string(p) + "/stat")
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	if len(fields) <= startField {
-		return time.Time{}
-	}
-	ticks, parseErr := strconv.ParseInt(fields[startField], 10, 64)
+	stat, statErr := p.Stat()
 	var uptime unix.Timespec
-	if err := errors.Join(parseErr, unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime)); err != nil {
+	if err := errors.Join(statErr, unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime)); err != nil {
 		return time.Time{}
 	}
-	return time.Now().Add(time.Duration(ticks)*clockTick - time.Duration(uptime.Nano()))
+	return time.Now().Add(time.Duration(stat.Start)*procfs.Tick - time.Duration(uptime.Nano()))
 }
 
 // belowRoot converts a path that the process would open to a path relative to its root directory.
 func (p process) belowRoot(name string) string {
 	if !path.IsAbs(name) {
-		workDir, _ := os.Readlink(string(p) + "/cwd")
+		workDir, _ := os.Readlink(p.Dir + "/cwd")
 		name = path.Join("/", workDir, name)
 	}
 	return strings.TrimPrefix(path.Clean(name), "/")
@@ -110,7 +85,7 @@ func (p process) belowRoot(name string) string {
 
 // readFile reads a regular file of the process. It follows no link that leaves the process's root directory.
 func (p process) readFile(name string) (text []byte, info fs.FileInfo, err error) {
-	root, err := os.OpenRoot(string(p) + "/root")
+	root, err := os.OpenRoot(p.Dir + "/root")
 	if err != nil {
 		return nil, nil, err
 	}
@@ -153,7 +128,7 @@ func explainEscape(err error) error {
 
 // readDir returns at most limit entries of a directory of the process, sorted by name.
 func (p process) readDir(name string, limit int) (entries []fs.DirEntry, info fs.FileInfo, err error) {
-	root, err := os.OpenRoot(string(p) + "/root")
+	root, err := os.OpenRoot(p.Dir + "/root")
 	if err != nil {
 		return nil, nil, err
 	}
@@ -173,7 +148,7 @@ func (p process) readDir(name string, limit int) (entries []fs.DirEntry, info fs
 
 // hasFile reports whether the process's file system has a path. The answer is unknown behind an absolute link.
 func (p process) hasFile(name string) (exists, isKnown bool) {
-	root, err := os.OpenRoot(string(p) + "/root")
+	root, err := os.OpenRoot(p.Dir + "/root")
 	if err != nil {
 		return false, false
 	}
@@ -191,7 +166,7 @@ func (p process) socket(address string) fs.FileInfo {
 	if !isUnix {
 		return nil
 	}
-	root, err := os.OpenRoot(string(p) + "/root")
+	root, err := os.OpenRoot(p.Dir + "/root")
 	if err != nil {
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/service/traefik"
 )
 
@@ -110,13 +111,9 @@ func (p Proxy) FixAskProxy() string {
 
 // Find returns the proxies among the processes in procDir, which is normally "/proc".
 func Find(procDir string) (all []Proxy, err error) {
-	entries, err := os.ReadDir(procDir)
-	for _, e := range entries {
-		pid, notPID := strconv.Atoi(e.Name())
-		if notPID != nil {
-			continue
-		}
-		if p, isProxy := inspect(procDir, pid); isProxy {
+	processes, err := procfs.Processes(procDir)
+	for _, proc := range processes {
+		if p, isProxy := inspect(process{proc}); isProxy {
 			all = append(all, p)
 		}
 	}
@@ -124,19 +121,24 @@ func Find(procDir string) (all []Proxy, err error) {
 }
 
 // Inspect returns the proxy that runs in the given process.
-func Inspect(pid int) (p Proxy, isProxy bool) { return inspect("/proc", pid) }
+func Inspect(pid int) (p Proxy, isProxy bool) {
+	proc, err := procfs.ProcessOf(pid)
+	if err != nil {
+		return p, false
+	}
+	return inspect(process{proc})
+}
 
-func inspect(procDir string, pid int) (p Proxy, isProxy bool) {
-	proc := process(procDir + "/" + strconv.Itoa(pid))
-	switch proc.name() {
+func inspect(proc process) (p Proxy, isProxy bool) {
+	switch proc.Name() {
 	case "traefik":
-		flags, isServer := traefikFlags(proc.arguments())
+		flags, isServer := traefikFlags(proc.Arguments())
 		if !isServer {
 			return p, false
 		}
 		p = inspectTraefik(proc, flags)
 	case "caddy":
-		args := proc.arguments()
+		args := proc.Arguments()
 		if !slices.Contains(args, "docker-proxy") {
 			return p, false
 		}
@@ -144,7 +146,7 @@ func inspect(procDir string, pid int) (p Proxy, isProxy bool) {
 	default:
 		return p, false
 	}
-	p.PID, p.NetNS, p.ListeningPorts = pid, proc.netNS(), proc.listeningPorts
+	p.PID, p.NetNS, p.ListeningPorts = proc.PID, netNSOf(proc.Dir), proc.listeningPorts
 	return p, p.NetNS != 0
 }
 
@@ -155,7 +157,7 @@ func IsSocketAt(path string) func(fs.FileInfo) bool {
 }
 
 // NetNSOf returns the inode of a process's network namespace, or 0 if the process has exited.
-func NetNSOf(pid int) uint64 { return process("/proc/" + strconv.Itoa(pid)).netNS() }
+func NetNSOf(pid int) uint64 { return netNSOf("/proc/" + strconv.Itoa(pid)) }
 
 // HostNetNS returns the inode of the agent's own network namespace.
-func HostNetNS() uint64 { return process("/proc/thread-self").netNS() }
+func HostNetNS() uint64 { return netNSOf("/proc/thread-self") }

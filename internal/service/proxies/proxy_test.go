@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/service/traefik"
 )
 
@@ -26,9 +27,9 @@ func fakeProcess(t *testing.T, commandLine, environment string, files map[string
 		t.Fatal(err)
 	}
 	// The process starts in an hour, so a file of the test is older than the process even if the test stalls.
-	stat := fmt.Sprintf("7 (a) b)%s %d 0\n", strings.Repeat(" 0", 19), (uptime.Sec+3600)*100)
+	stat := fmt.Sprintf("7 (a) b)%s %d%s\n", strings.Repeat(" 0", 19), (uptime.Sec+3600)*100, strings.Repeat(" 0", 30))
 	all := map[string]string{
-		"comm": args[0] + "\n", "cmdline": strings.Join(args, "\x00") + "\x00", "environ": strings.ReplaceAll(environment, " ", "\x00"),
+		"comm": args[0] + "\n", "cmdline": strings.Join(args, "\x00") + "\x00", "environ": strings.ReplaceAll(environment+" ", " ", "\x00"),
 		"stat": stat, "ns/net": "", "root/etc/traefik/.keep": "",
 	}
 	for name, text := range files {
@@ -179,7 +180,11 @@ var testsBegan = time.Now()
 
 func TestStartOfRealProcess(t *testing.T) {
 	t.Parallel()
-	if age := testsBegan.Sub(process("/proc/self").started()); age < -time.Minute || age > 10*time.Minute {
+	self, err := procfs.ProcessOf(os.Getpid())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if age := testsBegan.Sub(process{self}.started()); age < -time.Minute || age > 10*time.Minute {
 		t.Errorf("the process started %v before its tests", age)
 	}
 }

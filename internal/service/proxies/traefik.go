@@ -84,7 +84,7 @@ func readStatic(proc process, args []string) (traefik.Static, *Gap) {
 	if len(args) > 0 {
 		return flags, nil
 	}
-	if variables := traefik.StaticFromEnvironment(proc.environment()); len(variables) > 0 {
+	if variables := traefik.StaticFromEnvironment(proc.Environment()); len(variables) > 0 {
 		return variables, nil
 	}
 	// A Traefik without any settings serves nothing, so this one has probably read a file that is gone.

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"testing"
 
+	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/internal/testx"
@@ -107,7 +108,11 @@ func (s traefikSetup) compare(t *testing.T, program string) {
 	running := s.start(t, program, socket)
 	routers := awaitRouters(t, running, strings.Fields(s.routers))
 	p, _ := Inspect(running.PID)
-	if args := process(fmt.Sprint("/proc/", running.PID)).list("cmdline"); len(args) < 2 || args[1] != "traefik" {
+	proc, err := procfs.ProcessOf(running.PID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if args := proc.Arguments(); len(args) == 0 || args[0] != "traefik" {
 		t.Fatalf("the command line is %q, unlike that of the official image", args)
 	}
 	var containers []traefik.Labelled

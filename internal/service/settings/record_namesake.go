@@ -5,9 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
@@ -51,7 +52,7 @@ func namesakeFinding(r zone.AmbiguousRecord, server string) cause.Finding {
 	var containers, fixes []string
 	for _, n := range r.Namesakes[:min(len(r.Namesakes), maxNamesakes)] {
 		name, preparation := uniqueName(n)
-		fix := fmt.Sprintf("for %s, %stype `stellar dns set %s %s`", n, preparation, runline.Quote(r.Name), runline.Quote(r.TargetFor(name)))
+		fix := fmt.Sprintf("for %s, %stype `stellar dns set %s %s`", n, preparation, shellescape.Quote(r.Name), shellescape.Quote(r.TargetFor(name)))
 		if server != "" {
 			fix += " on node " + server
 		}

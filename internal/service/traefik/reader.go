@@ -1,9 +1,10 @@
 package traefik
 
 import (
-	"fmt"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/versions"
 )
 
 // Reader holds the settings that decide what a Traefik makes of the labels on a discovery socket. The zero value of a
@@ -23,8 +24,7 @@ type Reader struct {
 // version is 0 if it is unknown. The program's build information is no substitute, because some builds lack it.
 func ParseUserAgent(userAgent string) (majorVersion int, isTraefik bool) {
 	version, isTraefik := strings.CutPrefix(userAgent, "Traefik ")
-	_, _ = fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.", &majorVersion) // A failure leaves the version at 0.
-	return majorVersion, isTraefik
+	return versions.Major(version), isTraefik
 }
 
 // Reader returns the settings that matter to a discovery socket, except Traefik's version.

@@ -9,10 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/runline"
 )
 
 // Container is a container of any engine. Only Docker's containers have plain networks.
@@ -186,7 +187,7 @@ func (g Gap) Cause() string {
 
 // Fix returns the commands that close the gap, each with its node.
 func (g Gap) Fix() string {
-	connect := "stellar docker connect " + runline.Quote(g.Network)
+	connect := "stellar docker connect " + shellescape.Quote(g.Network)
 	last := connect
 	if g.join {
 		last += " --join"
