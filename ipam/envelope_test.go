@@ -43,7 +43,7 @@ func everyCommand() []Command {
 		RaiseGeneration{7}, EndReclaim{7}, ClaimHeld{f}, factsCmd(1), Set{SettingEncrypt, EncryptAlways}, SetIPv6{new(true), ulaA},
 		SetOverride{photos, "192.0.2.7"},
 		SetService{f, addr, o, Service{"web", 8080, true}},
-		SetLeaseNames{f, addr, o, LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true, "dns:53/udp,sql:5432", true}},
+		SetLeaseNames{f, addr, o, LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true, "dns:53/udp,sql:5432", true, "db"}},
 		AddClient{f, addr, Client{"laptop", hashOf(9)}}, RemoveClient{nodeID(1), "laptop"},
 		AddPortForward{ListenPort{"a", ProtocolUDP, addr, false, 2222, 3}, "code", "git", 22, AllowPrivate}, RemovePortForward{ListenPort{"a", ProtocolTCP, netip.Addr{}, true, 2222, 3}},
 		AddPinnedPortForward{AddPortForward{ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, "code", "git", 22, AllowPrivate}, PortTarget{"b", "shop", "web", "web-1", true, true, true, "jobs"}, true},

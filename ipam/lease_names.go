@@ -29,6 +29,10 @@ type LeaseNames struct {
 
 	Ports     string // the owner's named ports, as NAME:PORT or NAME:PORT/udp, joined by commas
 	HTTPProbe bool   // Service.Ready comes from an HTTP probe, and so applies only to the service's name.
+
+	// Hostname, if set, is the one of the Secondary names by which the owner calls itself. Reverse lookups answer with
+	// it. Snapshots store this field separately, under tagLeaseHostname.
+	Hostname string
 }
 
 // SplitNames splits a comma-separated list of names.
@@ -40,6 +44,9 @@ func (n LeaseNames) validate() error {
 	if !plainText(n.Primary, maxHostname) || !plainText(n.Secondary, MaxNameList) || !plainText(n.Aliases, MaxNameList) ||
 		!plainText(n.Project, maxHostname) || !plainText(n.CNINetwork, maxHostname) {
 		return errors.New("names of a lease")
+	}
+	if !plainText(n.Hostname, maxHostname) {
+		return errors.New("host name of a lease")
 	}
 	if !plainText(n.Ports, MaxNameList) {
 		return errors.New("named ports of a lease")
@@ -84,7 +91,7 @@ func (c SetLeaseNames) checkSizes() error {
 	return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes(), checkSize("host name", n.Primary, maxHostname),
 		checkSize("list of names", n.Secondary, MaxNameList), checkSize("list of aliases", n.Aliases, MaxNameList),
 		checkSize("project name", n.Project, maxHostname), checkSize("CNI network name", n.CNINetwork, maxHostname),
-		checkSize("list of named ports", n.Ports, MaxNameList))
+		checkSize("list of named ports", n.Ports, MaxNameList), checkSize("host name", n.Hostname, maxHostname))
 }
 
 func (c SetLeaseNames) pb() (*ipampb.Command, error) {
@@ -93,7 +100,7 @@ func (c SetLeaseNames) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_SetLeaseNames{SetLeaseNames: &ipampb.SetLeaseNames{
 		Fence: fenceToPB(c.Fence), Addr: addrToPB(c.Addr), Owner: owner,
 		Primary: n.Primary, Secondary: n.Secondary, Aliases: n.Aliases, Project: n.Project, CniNetwork: n.CNINetwork, Aaaa: n.AAAA,
-		Ports: n.Ports, HttpProbe: n.HTTPProbe,
+		Ports: n.Ports, HttpProbe: n.HTTPProbe, Hostname: n.Hostname,
 	}}}, err
 }
 
@@ -103,7 +110,7 @@ func setLeaseNamesFromPB(m *ipampb.SetLeaseNames) Command {
 		Names: LeaseNames{
 			Primary: m.GetPrimary(), Secondary: m.GetSecondary(), Aliases: m.GetAliases(),
 			Project: m.GetProject(), CNINetwork: m.GetCniNetwork(), AAAA: m.GetAaaa(),
-			Ports: m.GetPorts(), HTTPProbe: m.GetHttpProbe(),
+			Ports: m.GetPorts(), HTTPProbe: m.GetHttpProbe(), Hostname: m.GetHostname(),
 		},
 	}
 }
@@ -139,6 +146,9 @@ func (t *tables) checkLeaseNames() error {
 		level := uint32(leaseNamesLevel)
 		if n.hasPorts() {
 			level = NamedPortsLevel
+		}
+		if n.Hostname != "" {
+			level = LeaseHostnameLevel
 		}
 		if !r.State.active() || !valid || t.cluster.Level < level {
 			return fmt.Errorf("names of the lease of %s at level %d", uintToAddr(k.Addr), t.cluster.Level)

@@ -10,9 +10,9 @@ func TestSetLeaseNames(t *testing.T) {
 	s := cluster(t, 2)
 	f, a := fence(t, s, 1), mustAddr("172.16.0.5")
 	lease := func() Lease { l, _ := s.Lease(a); return l }
-	names := LeaseNames{"shop-db-1", "db", "sql,postgres", "shop", "stellar", true, "dns:53/udp,sql:5432", true}
+	names := LeaseNames{"shop-db-1", "db", "sql,postgres", "shop", "stellar", true, "dns:53/udp,sql:5432", true, "db"}
 	ok(t, s, SetNetwork{Name: DefaultNetwork, AllowFrom: AllowNone}) // raises the cluster's level
-	refused(t, s, ErrLeaseNotFound, SetLeaseNames{f, a, owner("c"), names.WithoutPorts()})
+	refused(t, s, ErrLeaseNotFound, SetLeaseNames{f, a, owner("c"), LeaseNames{Primary: "db"}})
 	bind(t, s, 1, a.String(), "c")
 	ok(t, s, SetLeaseNames{f, a, owner("c"), names}, MarkLease{f, a, owner("c"), Attached})
 	equal(t, "names", s.LeaseNames(lease()), names)
@@ -51,11 +51,11 @@ func TestLeaseNamesRecord(t *testing.T) {
 	equal(t, "restored", restoredFrom(t, s).LeaseNames(l), LeaseNames{AAAA: true})
 }
 
-// TestNamedPortsNeedTheirLevel checks that only names with ports raise the cluster's level, and that a snapshot keeps
-// each of the two fields even if a lease has no other names.
+// TestNamedPortsNeedTheirLevel checks that only names with ports or a host name raise the cluster's level, and that a
+// snapshot keeps each of these fields even if a lease has no other names.
 func TestNamedPortsNeedTheirLevel(t *testing.T) {
 	t.Parallel()
-	for _, names := range []LeaseNames{{Ports: "sql:5432"}, {HTTPProbe: true}} {
+	for _, names := range []LeaseNames{{Ports: "sql:5432"}, {HTTPProbe: true}, {Hostname: "db"}} {
 		s := cluster(t, 1)
 		f, a := fence(t, s, 1), mustAddr("172.16.0.2")
 		ok(t, s, BindLease{Fence: f, Addr: a, Owner: owner("c")}, SetLeaseNames{f, a, owner("c"), LeaseNames{Primary: "db"}})

@@ -82,6 +82,7 @@ var since = map[protoreflect.FullName]int{
 
 	"stellar.ipam.v1.SetLeaseNames.ports":      NamedPortsLevel,
 	"stellar.ipam.v1.SetLeaseNames.http_probe": NamedPortsLevel,
+	"stellar.ipam.v1.SetLeaseNames.hostname":   LeaseHostnameLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

@@ -33,6 +33,7 @@ const (
 	tagAAAA          = 24
 	tagPlacement     = 25
 	tagLeasePorts    = 26
+	tagLeaseHostname = 27
 )
 
 func (e *encoder) cluster(c clusterRecord) {

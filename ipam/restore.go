@@ -47,13 +47,14 @@ func Restore(r io.Reader) (*State, error) {
 
 // loader puts records into a state; it demands the canonical order.
 type loader struct {
-	s         *State
-	version   uint32   // of the snapshot
-	tag       byte     // of the last record
-	extended  string   // the network of the last extension
-	marked    NodeID   // of the last tagNoIPv6 record
-	lastAAAA  leaseKey // of the last tagAAAA record
-	lastPorts leaseKey // of the last tagLeasePorts record
+	s            *State
+	version      uint32   // of the snapshot
+	tag          byte     // of the last record
+	extended     string   // the network of the last extension
+	marked       NodeID   // of the last tagNoIPv6 record
+	lastAAAA     leaseKey // of the last tagAAAA record
+	lastPorts    leaseKey // of the last tagLeasePorts record
+	lastHostname leaseKey // of the last tagLeaseHostname record
 }
 
 func (l *loader) load(payload []byte) error {
@@ -141,6 +142,8 @@ func (l *loader) record(tag byte, d *decoder) error {
 		return s.placements.add(d.placement())
 	case tagLeasePorts:
 		return l.addLeasePorts(d)
+	case tagLeaseHostname:
+		return l.addLeaseHostname(d)
 	}
 	return fmt.Errorf("record of unknown kind %d", tag)
 }

@@ -134,6 +134,7 @@ func (t *tables) encode(piece func([]byte) error) error {
 	}
 	encodeTable(w, tagPlacement, &t.placements, w.placement)
 	t.encodeLeasePorts(w)
+	t.encodeLeaseHostnames(w)
 	w.flush(1)
 	return w.err
 }

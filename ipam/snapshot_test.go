@@ -36,7 +36,7 @@ func fullState(t fatalizer) *State {
 		placeCmd(1, "app,db"), RaiseGeneration{2}, factsCmd(1), Set{SettingRelay, string(nodeID(1))},
 		SetIPv6{new(true), ulaA}, SetFacts{Facts{Node: nodeID(2), NoIPv6: true}},
 		SetService{f, mustAddr("172.16.0.2"), owner("c0"), Service{"web", 80, true}},
-		SetLeaseNames{f, mustAddr("172.16.0.2"), owner("c0"), LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true, "dns:53/udp,sql:5432", true}},
+		SetLeaseNames{f, mustAddr("172.16.0.2"), owner("c0"), LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true, "dns:53/udp,sql:5432", true, "db"}},
 		AddClient{fence(t, s, 1), mustAddr("172.16.0.99"), Client{"laptop", hashOf(9)}},
 		AddClient{fence(t, s, 1), mustAddr("172.16.0.98"), Client{"lost", hashOf(8)}}, RemoveClient{nodeID(1), "lost"},
 		Set{SettingName + "old", "192.0.2.7"}, Set{SettingName + "old", ""})

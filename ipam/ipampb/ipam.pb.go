@@ -3004,6 +3004,7 @@ type SetLeaseNames struct {
 	Aaaa          bool                   `protobuf:"varint,9,opt,name=aaaa,proto3" json:"aaaa,omitempty"`
 	Ports         string                 `protobuf:"bytes,10,opt,name=ports,proto3" json:"ports,omitempty"` // NAME:PORT or NAME:PORT/udp, joined by commas
 	HttpProbe     bool                   `protobuf:"varint,11,opt,name=http_probe,json=httpProbe,proto3" json:"http_probe,omitempty"`
+	Hostname      string                 `protobuf:"bytes,12,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3113,6 +3114,13 @@ func (x *SetLeaseNames) GetHttpProbe() bool {
 		return x.HttpProbe
 	}
 	return false
+}
+
+func (x *SetLeaseNames) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
 }
 
 type AddClient struct {
@@ -5383,7 +5391,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x05owner\x18\x03 \x01(\v2\x16.stellar.ipam.v1.OwnerR\x05owner\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x12\n" +
 	"\x04port\x18\x05 \x01(\rR\x04port\x12\x14\n" +
-	"\x05ready\x18\x06 \x01(\bR\x05ready\"\xd5\x02\n" +
+	"\x05ready\x18\x06 \x01(\bR\x05ready\"\xf1\x02\n" +
 	"\rSetLeaseNames\x12,\n" +
 	"\x05fence\x18\x01 \x01(\v2\x16.stellar.ipam.v1.FenceR\x05fence\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\fR\x04addr\x12,\n" +
@@ -5398,7 +5406,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x05ports\x18\n" +
 	" \x01(\tR\x05ports\x12\x1d\n" +
 	"\n" +
-	"http_probe\x18\v \x01(\bR\thttpProbe\"s\n" +
+	"http_probe\x18\v \x01(\bR\thttpProbe\x12\x1a\n" +
+	"\bhostname\x18\f \x01(\tR\bhostname\"s\n" +
 	"\tAddClient\x12,\n" +
 	"\x05fence\x18\x01 \x01(\v2\x16.stellar.ipam.v1.FenceR\x05fence\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\fR\x04addr\x12\x12\n" +
