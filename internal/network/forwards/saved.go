@@ -8,6 +8,7 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/portforward"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -78,7 +79,7 @@ func load(file string, self ipam.NodeID) (saved, error) {
 func (p Planner) derivePin(f ipam.PortForward, h history) ipam.PortPin {
 	to, pin := p.lastDestination(f), h.Present
 	if h.Container.Owner != "" {
-		pin.Namespace = NamespaceOf(h.Container.Owner)
+		pin.Namespace = zone.NamespaceOf(h.Container.Owner)
 	}
 	pinned := cmp.Or(h.Pin, f.Pin)
 	namesTarget := pinned.Name != "" || pinned.Service != ""

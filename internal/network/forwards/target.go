@@ -2,9 +2,7 @@ package forwards
 
 import (
 	"slices"
-	"strings"
 
-	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/project"
@@ -13,7 +11,7 @@ import (
 
 // TargetOf returns the target to which a host belongs.
 func (d Directory) TargetOf(h zone.Host) ipam.PortTarget {
-	t := ipam.PortTarget{Node: d.ByID(h.Node).Name, Project: h.Project, Namespace: NamespaceOf(h.Owner)}
+	t := ipam.PortTarget{Node: d.ByID(h.Node).Name, Project: h.Project, Namespace: zone.NamespaceOf(h.Owner)}
 	t.External = t.Namespace == external.Namespace
 	if len(h.Services) > 0 {
 		// Without a project, a service comes from the label, or is the own name of a container with a readiness probe.
@@ -28,16 +26,6 @@ func (d Directory) TargetOf(h zone.Host) ipam.PortTarget {
 		t.Name = h.Name
 	}
 	return t
-}
-
-// NamespaceOf returns the PortTarget.Namespace for an owner of the form NAMESPACE/ID. Docker's namespace counts as the
-// default one, because a service may run on both engines.
-func NamespaceOf(owner string) string {
-	namespace, _, hasNamespace := strings.Cut(owner, "/")
-	if !hasNamespace || namespace == "" || dockerstate.PlainNamespace(namespace) == dockerstate.Namespace {
-		return ipam.DefaultNamespace
-	}
-	return namespace
 }
 
 // admits reports whether a host is the target of f's pin, or one of that target's replicas.

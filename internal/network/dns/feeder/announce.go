@@ -60,9 +60,12 @@ func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 	if !o.Known || stored == names {
 		return nil
 	}
-	// While a member is too old for named ports, the leader would reject them with all other names of the batch.
-	if names != names.WithoutPorts() && !storesPorts(s) {
-		names = names.WithoutPorts()
+	// While a member is too old for named ports and host names, which have the same level, the leader would reject them
+	// with all other names of the batch.
+	forOldMembers := names.WithoutPorts()
+	forOldMembers.Hostname = ""
+	if names != forOldMembers && !storesPorts(s) {
+		names = forOldMembers
 	}
 	if stored == names {
 		return nil

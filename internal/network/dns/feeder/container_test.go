@@ -56,6 +56,7 @@ func TestWhoseFirstQueryWaits(t *testing.T) {
 		{"links", func(e *Endpoint) { e.Links = "db:sql" }, true},
 		{"resolvers", func(e *Endpoint) { e.Resolvers = "192.0.2.53" }, true},
 		{"project", func(e *Endpoint) { e.Names.Project = "shop" }, true},
+		{"namespace", func(e *Endpoint) { e.Owner.Namespace = "staging" }, true},
 		{"Docker", func(e *Endpoint) { e.Owner.Namespace = "moby" }, true},
 	} {
 		b.endpoints = nil

@@ -35,3 +35,21 @@ func TestHealthIsReadiness(t *testing.T) {
 		}
 	}
 }
+
+// TestPausedReplicaIsNotReady pauses a replica whose TCP probe still passes.
+func TestPausedReplicaIsNotReady(t *testing.T) {
+	t.Parallel()
+	b, e := newAgentBed(t), endpointAt("web1", "172.16.0.2")
+	e.Service, e.Port = "web", 80
+	b.mark("web1", "172.16.0.2", ipam.Attached)
+	for _, health := range []dockerstate.Health{dockerstate.Healthy, dockerstate.Unhealthy, dockerstate.Healthy} {
+		e.Health = health
+		b.endpoints = []Endpoint{e}
+		b.probed(e, true)
+		isPaused := health == dockerstate.Unhealthy
+		lease, _ := b.state.Lease(e.Addr)
+		if h := b.announcer.Report().Hosts[e.Addr]; h.Unready != isPaused || b.state.Service(lease).Ready == isPaused {
+			t.Errorf("paused %t: the host is %+v, and the service %+v", isPaused, h, b.state.Service(lease))
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
 )
 
 // isPlain reports whether the DNS server can answer a new container's queries before the container is in the zone. That
@@ -17,7 +18,8 @@ func isPlain(h zone.Host, e Endpoint) bool {
 	// until the container is attached.
 	isDocker := dockerstate.PlainNamespace(e.Owner.Namespace) == dockerstate.Namespace
 	hasDNSSettings := len(h.Networks)+len(h.Links)+len(h.Resolvers)+len(h.FallbackNames) > 0
-	return !isDocker && h.Project == "" && !hasDNSSettings
+	prefersOwnNames := h.Project != "" || h.Namespace() != ipam.DefaultNamespace
+	return !isDocker && !prefersOwnNames && !hasDNSSettings
 }
 
 // pendingSince returns the value for Update.Plain, which tells the DNS server about containers that are not attached

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -81,6 +82,8 @@ func (o *offer) applyProbe(ready map[target]bool) {
 	if is, probed := ready[o.target()]; probed || !o.Attached {
 		o.host.Unready = !is || !o.Attached
 	}
+	// The kernel still accepts connections for a paused container.
+	o.host.Unready = o.host.Unready || o.Health == dockerstate.Unhealthy
 	if o.service.Port == o.host.Port {
 		o.service.Ready = !o.host.Unready
 	}

@@ -46,7 +46,8 @@ type Endpoint struct {
 	Service   string // If empty, a TCP probe applies to the container's own name, and an HTTP probe to no name.
 	Port      uint16 // the TCP port to probe for readiness, or 0 for no probe
 	ProbePath string // if set, the probe is an HTTP request for this path
-	// Health is Docker's health status. It determines readiness if Service is set and Port is not.
+	// Health is Unhealthy for a paused replica of a service. Otherwise it is Docker's health status, if Service is set and
+	// Port is not.
 	Health dockerstate.Health
 	// Position orders the endpoints of one container: 0 for its first network.
 	Position  int

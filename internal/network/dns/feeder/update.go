@@ -109,6 +109,7 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	}
 	if c.all {
 		u.Hosts = f.overlay.hosts(b)
+		u.Unattached = allUnattached(b.state, u.Hosts)
 		return u
 	}
 	for k := range c.subnets {
@@ -120,7 +121,7 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 		if h := f.overlay.host(b, a); h.Name != "" {
 			u.Hosts = append(u.Hosts, h)
 		} else {
-			u.Gone = append(u.Gone, a)
+			u.Gone, u.Unattached = append(u.Gone, a), appendUnattached(u.Unattached, b.state, a)
 		}
 	}
 	return u
@@ -161,11 +162,14 @@ func chunks(u zone.Update) []zone.Update {
 	if !u.Whole {
 		return []zone.Update{u}
 	}
-	hosts := u.Hosts
-	u.Hosts = nil
+	hosts, unattached := u.Hosts, u.Unattached
+	u.Hosts, u.Unattached = nil, nil
 	out := []zone.Update{u}
 	for part := range slices.Chunk(hosts, chunk) {
 		out = append(out, zone.Update{Hosts: part})
+	}
+	for part := range slices.Chunk(unattached, chunk) {
+		out = append(out, zone.Update{Unattached: part})
 	}
 	out[len(out)-1].Done = true
 	return out

@@ -7,8 +7,8 @@ import (
 )
 
 // respondToHost answers a query from a program on the node itself. It refuses names outside the zone, because forwarding
-// them to the host's resolver could create a loop. For a CNAME with an external target it returns nil, so that the caller
-// resolves the target upstream.
+// them to the host's resolver could create a loop. It returns nil if the caller must use s.forward, to resolve a CNAME's
+// external target or to wait for a name.
 func (s *Server) respondToHost(q *query) []byte {
 	question := q.msg.Question[0]
 	a := s.zone.Resolve(question, q.client)
@@ -17,7 +17,7 @@ func (s *Server) respondToHost(q *query) []byte {
 	switch {
 	case !a.Ours || isExternal:
 		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeRefused))
-	case a.Follow != "":
+	case a.Follow != "" || s.mustAwaitName(a):
 		return nil
 	}
 	return q.pack(q.reply(a))

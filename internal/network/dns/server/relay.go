@@ -92,13 +92,27 @@ func (r *relay) takeQuery(ctx context.Context, raw []byte, from netip.AddrPort) 
 		return
 	}
 	r.server.awaitClient(ctx, q)
+	if r.server.needsName(q) && r.server.limits.take(&r.server.limits.pending, q.client) {
+		q.raw = slices.Clone(raw)
+		go func() { // The container's other queries must not wait.
+			defer r.server.limits.give(&r.server.limits.pending, q.client)
+			r.server.resolveAwaiting(ctx, q)
+			r.answer(ctx, q, r.config.Load(), from)
+		}()
+		return
+	}
+	r.answer(ctx, q, config, from)
+}
+
+// answer replies to a query from the zone, or passes the query to Docker. It does not block.
+func (r *relay) answer(ctx context.Context, q *query, config *control.Relay, from netip.AddrPort) {
 	switch a, ours := r.server.answerInDocker(q.msg.Question[0], config); {
 	case !ours:
-		r.askDocker(raw, from)
+		r.askDocker(q.raw, from)
 	case a.Follow == "":
 		r.completeAndReply(q, a, from)
 	case r.server.limits.take(&r.server.limits.pending, q.client): // The answer is a CNAME with an external target.
-		q.raw, q.local = slices.Clone(raw), true
+		q.raw, q.local = slices.Clone(q.raw), true
 		go func() {
 			defer r.server.limits.give(&r.server.limits.pending, q.client)
 			r.send(r.server.forward(ctx, q), dnsrelay.Resolver.Addr(), from)

@@ -135,13 +135,11 @@ func (s *Server) pointerInDocker(q dns.Question, r *control.Relay) (_ zone.Answe
 // answerBySearch answers a question for a name such as db.staging by appending zone.Domain, as if that domain were in
 // the container's search list.
 func (s *Server) answerBySearch(q dns.Question, r *control.Relay) (_ zone.Answer, found bool) {
-	if strings.Count(q.Name, ".") < 2 || s.zone.Host(r.Client).Owner != r.Owner {
+	if s.zone.Host(r.Client).Owner != r.Owner {
 		return zone.Answer{}, false
 	}
-	a, addrs := s.resolveAs(q, q.Name+zone.Domain, r.Client)
-	resolvedInZone := a.Ours && a.Code == dns.RcodeSuccess && a.Follow == ""
-	hasRecords := len(a.RRs)+len(addrs) > 0
-	return s.withDockerAddrs(a, r), resolvedInZone && hasRecords
+	a, found := s.searchZone(q, r.Client)
+	return s.withDockerAddrs(a, r), found && a.Follow == ""
 }
 
 // resolveAs answers q with the records of a different name. The returned records still carry q.Name. addrs holds the

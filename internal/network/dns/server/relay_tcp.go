@@ -101,6 +101,9 @@ func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 		return t.askDocker(q, false)
 	}
 	s.awaitClient(ctx, q)
+	if s.needsName(q) {
+		s.resolveAwaiting(ctx, q)
+	}
 	question := q.msg.Question[0]
 	if a, ours := s.answerInDocker(question, config); ours {
 		s.served.Add(1)

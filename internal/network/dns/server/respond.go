@@ -29,6 +29,9 @@ func (s *Server) respond(q *query) []byte {
 	if s.leftToFallback(q, a) {
 		return q.refused()
 	}
+	if s.mustAwaitName(a) {
+		return nil
+	}
 	if a.NeedsUpstream() {
 		if s.policyOf(q.client) != clusterOnly {
 			return nil
@@ -57,7 +60,7 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 	defer cancel()
 	s.awaitClient(ctx, q)
 	policy := s.awaitPolicy(ctx, q.client)
-	a := s.zone.Resolve(q.msg.Question[0], q.client)
+	a := s.resolveAwaiting(ctx, q)
 	switch {
 	case s.leftToFallback(q, a):
 		return q.refused()

@@ -40,7 +40,7 @@ func (in Inventory) Conflicts() (out []Conflict) {
 	return out
 }
 
-// mixedUp returns those hosts of one name that a client cannot tell apart.
+// mixedUp returns those hosts of one name that a client cannot tell apart. Each containerd namespace keeps its own names.
 //
 // In a connected network each machine keeps its own names, so only the containers of one machine can conflict. A node
 // outside the network does not know whether Docker's containers are in a connected network, and leaves that to the
@@ -49,11 +49,15 @@ func (in Inventory) mixedUp(hosts []*Host) (mixed []*Host) {
 	network := hosts[0].Network
 	allOfDocker := !slices.ContainsFunc(hosts, func(h *Host) bool { return !h.IsDocker() })
 	byMachine := in.local.connects(network) || allOfDocker && !in.ownNetworks[network]
-	groups := map[ipam.NodeID][]*Host{}
+	type scope struct {
+		namespace string
+		node      ipam.NodeID
+	}
+	groups := map[scope][]*Host{}
 	for _, h := range hosts {
-		var key ipam.NodeID
+		key := scope{namespace: h.Namespace()}
 		if byMachine {
-			key = h.Node
+			key.node = h.Node
 		}
 		groups[key] = append(groups[key], h)
 	}

@@ -21,6 +21,8 @@ func TestConflicts(t *testing.T) {
 		"one id on two nodes":         {hosts: []Host{{Name: "db", Owner: "db"}, {Name: "db", Owner: "db", Node: nodeB}}, want: "db.default: db on a, db on b"},
 		"two addresses of one":        {hosts: []Host{{Name: "db", Owner: "db"}, {Name: "db", Owner: "db"}}},
 		"two networks":                {hosts: []Host{{Name: "db"}, {Name: "db", Network: "staging"}}},
+		"two namespaces":              {hosts: []Host{{Name: "db", Owner: "prod/db"}, {Name: "db", Owner: "staging/db"}}},
+		"two engines":                 {hosts: []Host{{Name: "db", Owner: "default/db"}, {Name: "db", Owner: "moby/1f"}}, want: "db.default: default/db on a, moby/1f on a"},
 		"a container in two networks": {hosts: []Host{{Name: "db", Owner: "db"}, {Name: "db", Owner: "db", Network: "staging"}}},
 		"a name and an alias":         {hosts: []Host{{Name: "x", Secondary: db}, {Name: "y", Aliases: db}}, want: "db.default: c0 on a, c1 on a"},
 		"a name and a service":        {hosts: []Host{{Name: "db"}, {Name: "y", Services: db, Project: "shop"}}, want: "db.default: c0 on a, c1 on a"},

@@ -60,23 +60,25 @@ const StateHidden = "hidden by local container"
 
 // appendHostEntries appends the entries of all containers with the given fully qualified name. The caller has locked z.
 func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
-	// A replica competes only with the replicas in its own compose project, so find each project's best rank.
-	addrs, bestOfProject := slices.Concat(n.hosts, n.ready), map[string]Rank{}
+	// A replica competes only with the replicas in its own namespace and compose project, so find each one's best rank.
+	type project struct{ namespace, name string }
+	projectOf := func(h Host) project { return project{h.Namespace(), h.Project} }
+	addrs, bestOfProject := slices.Concat(n.hosts, n.ready), map[project]Rank{}
 	reserved := z.reservationOf(full, netip.Addr{})
 	isHidden := func(a netip.Addr) bool { return reserved != nil && !reserved.admits(z.hosts.get(a)) }
 	isShared := len(slices.DeleteFunc(slices.Clone(n.hosts), isHidden)) > 1
 	for _, a := range addrs {
 		h := z.hosts.get(a)
-		best, seen := bestOfProject[h.Project]
+		best, seen := bestOfProject[projectOf(h)]
 		rank, withheld := z.rankAs(full, n, h)
 		isBestSoFar := !seen || rank < best
 		if !withheld && !isHidden(a) && isBestSoFar {
-			bestOfProject[h.Project] = rank
+			bestOfProject[projectOf(h)] = rank
 		}
 	}
 	if slices.ContainsFunc(z.records[full], func(r Record) bool { return r.Addr.Is4() }) {
-		for project := range bestOfProject {
-			bestOfProject[project] = RankPreferred // A static A record ranks like a preferred replica.
+		for key := range bestOfProject {
+			bestOfProject[key] = RankPreferred // A static A record ranks like a preferred replica.
 		}
 	}
 	for i, a := range addrs {
@@ -88,7 +90,7 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 			}
 			e.Source, e.Shared = "host", isShared
 		}
-		if rank, withheld := z.rankAs(full, n, h); withheld || rank > bestOfProject[h.Project] {
+		if rank, withheld := z.rankAs(full, n, h); withheld || rank > bestOfProject[projectOf(h)] {
 			e.State = omittedState(rank)
 		}
 		if isHidden(a) {

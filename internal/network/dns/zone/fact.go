@@ -56,10 +56,13 @@ type Host struct {
 	// Secondary are its own names besides Name. Aliases are answered as Services are.
 	Secondary []string `json:"secondary,omitempty"`
 	Aliases   []string `json:"aliases,omitempty"`
+	// Hostname, if set, is the one of Secondary by which the container calls itself, and which reverse lookups answer.
+	Hostname string `json:"hostname,omitempty"`
 	// Project is its compose project, CNINetwork the name of its network in the CNI configuration.
 	Project    string `json:"project,omitempty"`
 	CNINetwork string `json:"cniNetwork,omitempty"`
 	Marks
+	Kind Kind `json:"kind,omitempty"` // absent from the zones and reports of earlier releases
 
 	// Only its own node knows the following.
 
@@ -115,7 +118,7 @@ func HostOf(s *ipam.State, l ipam.Lease) (Host, bool) {
 // that DNS permits. It reads the lease's Addr, Owner, Node, Hostname and Subnet.Network.
 func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool) {
 	h := Host{
-		Addr: l.Addr, Network: l.Subnet.Network, Node: l.Node, Owner: l.Owner.ID,
+		Addr: l.Addr, Network: l.Subnet.Network, Node: l.Node, Owner: l.Owner.ID, Kind: kindOf(l.Owner),
 		Port: svc.Port, Unready: svc.Name != "" && !svc.Ready, AAAA: names.AAAA,
 		HTTPProbe: names.HTTPProbe, Ports: namedport.List(names.Ports),
 		Project: names.Project, CNINetwork: strings.ToLower(names.CNINetwork), Marks: marksOf(names),
@@ -134,6 +137,9 @@ func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool)
 		default:
 			h.Aliases = append(h.Aliases, name)
 		}
+	}
+	if name := strings.ToLower(names.Hostname); slices.Contains(h.Secondary, name) {
+		h.Hostname = name
 	}
 	if name := strings.ToLower(svc.Name); ValidName(name) {
 		h.Services = []string{name}

@@ -22,11 +22,16 @@ func (h Host) WellFormed() bool {
 	if slices.ContainsFunc(names, func(name string) bool { return !ValidName(name) }) {
 		return false
 	}
+	if h.Hostname != "" && !slices.Contains(h.Secondary, h.Hostname) {
+		return false
+	}
 	namesFit := len(strings.Join(names, ",")) <= 2*ipam.MaxNameList+4*maxName
 	textsFit := len(texts) <= 4*maxName && len(h.Ports) <= ipam.MaxNameList
 	return namesFit && textsFit && !strings.ContainsFunc(texts, unicode.IsControl)
 }
 
+// Equal reports whether two hosts have the same content. It ignores Kind, which follows from the lease's owner, and which
+// an older peer's report lacks.
 func (h Host) Equal(o Host) bool {
 	sameLocation := h.Addr == o.Addr && h.Network == o.Network && h.Node == o.Node
 	sameContainer := h.Name == o.Name && h.Owner == o.Owner && h.Project == o.Project
@@ -39,7 +44,10 @@ func (h Host) Equal(o Host) bool {
 		return false
 	}
 	sameNames := slices.Equal(h.Services, o.Services) && slices.Equal(h.Secondary, o.Secondary) && slices.Equal(h.Aliases, o.Aliases)
+	if !sameNames || h.Hostname != o.Hostname {
+		return false
+	}
 	sameSearch := slices.Equal(h.Search, o.Search) && slices.Equal(h.Networks, o.Networks) && maps.Equal(h.Links, o.Links)
 	sameResolvers := slices.Equal(h.Resolvers, o.Resolvers) && slices.Equal(h.FallbackNames, o.FallbackNames)
-	return sameNames && sameSearch && sameResolvers
+	return sameSearch && sameResolvers
 }

@@ -15,13 +15,14 @@ func TestEveryHostField(t *testing.T) {
 		Port: 80, Unready: true, AAAA: true, Secondary: []string{"first"}, Aliases: []string{"a", "b", "c"}, Project: "shop",
 		CNINetwork: "stellar", Search: []string{"office.test."}, Networks: []string{"prod", "default"}, Links: map[string]string{"sql": "db"},
 		Resolvers: []netip.Addr{addr("192.0.2.53")}, FallbackNames: []string{"redis"}, Marks: Marks{Connected: true, ServiceByLabel: true},
-		HTTPProbe: true, Ports: "web:80",
+		Kind: KindAttachment, Hostname: "first", HTTPProbe: true, Ports: "web:80",
 	}
 	hosts := []Host{full}
 	for i := range reflect.TypeFor[Host]().NumField() {
 		h := plain
 		reflect.ValueOf(&h).Elem().Field(i).Set(reflect.ValueOf(full).Field(i))
-		if h.Equal(plain) || !h.Equal(h) {
+		isCompared := reflect.TypeFor[Host]().Field(i).Name != "Kind"
+		if h.Equal(plain) == isCompared || !h.Equal(h) {
 			t.Errorf("equal or this test lacks %s", reflect.TypeFor[Host]().Field(i).Name)
 		}
 		hosts = append(hosts, h)

@@ -1,6 +1,7 @@
 package zone
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -21,6 +22,8 @@ type Answer struct {
 	Override bool
 	// OverridesOtherTypes is true if the query goes upstream, although an override gives the client the name's addresses.
 	OverridesOtherTypes bool
+	// Awaited is the address in a reverse lookup if the address has no name yet, but may get one at any moment.
+	Awaited netip.Addr
 	// Withheld is true if an A answer omits a container because of its readiness probe.
 	Withheld bool
 }
@@ -213,13 +216,16 @@ func (z *Zone) pointer(q dns.Question, a, client netip.Addr) Answer {
 	}
 	h, ok := z.hosts.get(a), z.hosts.has(a)
 	out := Answer{Ours: true}
+	if !ok && q.Qtype == dns.TypePTR && z.mayGetHost(a) {
+		out.Awaited = a
+	}
 	switch {
 	case !ok && z.current:
 		out.Code = dns.RcodeNameError
 	case !ok:
 		out.Code = dns.RcodeRefused
 	case q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY:
-		out.RRs = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: HostName(h.Name, h.Network)}}
+		out.RRs = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: HostName(cmp.Or(h.Hostname, h.Name), h.Network)}}
 	}
 	return out
 }

@@ -198,7 +198,9 @@ func (r *reservation) differsOutside(isInCluster func(LocalNames) bool) bool {
 func (z *Zone) candidates(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
 	r := z.reservationOf(full, client)
 	if r == nil {
-		return z.preferProject(full, client, hosts)
+		hosts = z.preferProject(full, client, hosts)
+	} else {
+		hosts = slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !r.admits(z.hosts.get(a)) })
 	}
-	return slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !r.admits(z.hosts.get(a)) })
+	return z.preferNamespace(full, client, hosts)
 }

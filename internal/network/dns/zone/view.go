@@ -120,7 +120,8 @@ func (z *Zone) expandTarget(target string, v view) string {
 }
 
 // search looks for a short name in the client's networks, in order, and returns the fully qualified match or "". A service
-// in the client's compose project takes precedence in any network, even if the service is stopped.
+// in the client's compose project takes precedence in any network, even if the service is stopped. The client's
+// containerd namespace comes next.
 func (z *Zone) search(short string, v view) string {
 	if r := z.reservationFor(short, &v); r != nil {
 		return r.search(v.networks)
@@ -144,7 +145,7 @@ func (z *Zone) search(short string, v view) string {
 	if stopped != "" {
 		return stopped
 	}
-	return foreign
+	return z.searchNamespace(short, foreign, &v)
 }
 
 // hasHost reports whether any host with the given fully qualified name satisfies match.

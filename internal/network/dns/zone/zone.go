@@ -41,6 +41,8 @@ type Zone struct {
 	containers    localIndex
 	splits        project.Splits
 	departedNames map[string]time.Time // by fully qualified name; see noteDeparture
+	namespaces    namespaceIndex
+	dockerBridges map[nodeNetwork]int // see countOnDockerBridge
 
 	plain     map[netip.Addr]bool // see Update.Plain; only true entries
 	newcomers newcomers
@@ -53,6 +55,7 @@ func NewZone() *Zone {
 	return &Zone{
 		hosts: hosts, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
 		names: newNameIndex(hosts), projects: map[string]*composeProject{}, plain: map[netip.Addr]bool{},
+		namespaces: newNamespaceIndex(), dockerBridges: map[nodeNetwork]int{},
 		liveness: liveness{demand: make(chan struct{}, 1)},
 	}
 }
@@ -86,6 +89,9 @@ type Update struct {
 	// Plain has the node's leases without an interface that are new, changed or ended. True: the
 	// container's first query need not wait for its host. It is not saved.
 	Plain map[netip.Addr]bool `json:"plain,omitempty"`
+	// Unattached has the containers that hold a lease but do not run. An item lasts until its address is in Hosts or
+	// Gone of a later update. It is not saved, and earlier releases ignore it.
+	Unattached []Host `json:"unattached,omitempty"`
 	// Current says whether what is new will be told. It is kept until the next word.
 	Current *bool  `json:"current,omitempty"`
 	Origin  Origin `json:"origin,omitzero"`
@@ -113,6 +119,9 @@ func (z *Zone) Apply(u Update) {
 	}
 	for _, h := range u.Hosts {
 		z.setHost(h)
+	}
+	for _, h := range u.Unattached {
+		z.namespaces.addUnattached(h)
 	}
 	if u.Records != nil {
 		z.setRecords(u.Records)
@@ -149,7 +158,8 @@ func (z *Zone) Replace(other *Zone) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
-	z.projects = other.projects
+	other.namespaces.departed = z.namespaces.departed
+	z.projects, z.namespaces, z.dockerBridges = other.projects, other.namespaces, other.dockerBridges
 	z.setPlaced(other.placed)
 	if other.splits != nil {
 		z.splits = other.splits
@@ -229,7 +239,10 @@ func (z *Zone) setHost(h Host) {
 	z.hostsChanged()
 	z.newcomers.forget(h.Addr)
 	z.joinProject(h) // first, so that a change of its only host does not end a project
-	if old := z.hosts.get(h.Addr); old.Name != "" {
+	old := z.hosts.get(h.Addr)
+	z.namespaces.replace(old, h)
+	if old.Name != "" {
+		z.countOnDockerBridge(old, -1)
 		for _, s := range old.ownNames() {
 			z.put(HostName(s, old.Network), func(n *name) { n.hosts = without(n.hosts, h.Addr) })
 		}
@@ -245,6 +258,7 @@ func (z *Zone) setHost(h Host) {
 		return
 	}
 	z.hosts.set(h)
+	z.countOnDockerBridge(h, 1)
 	for _, s := range h.ownNames() {
 		z.put(HostName(s, h.Network), func(n *name) { n.hosts = with(n.hosts, h.Addr) })
 	}
