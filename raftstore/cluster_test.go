@@ -45,6 +45,7 @@ type member1 struct {
 	calls   *caller
 	rpc     net.Listener
 	served  func()
+	faults  *faultyLog // nil on a follower
 }
 
 // newBed returns an empty cluster on an in-memory network, for a test under simulate.
@@ -129,6 +130,10 @@ func (n *member1) start() {
 		t.Fatal(err)
 	}
 	n.Store = s
+	if log := s.files.log; log != nil {
+		n.faults = &faultyLog{LogStore: log.LogStore}
+		log.LogStore = n.faults
+	}
 	n.rpc = n.b.f.listen(n.host, "rpc:"+n.address)
 	n.served = serve(n.rpc, n.handle)
 	ctx, cancel := context.WithCancel(context.Background())

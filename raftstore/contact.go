@@ -33,6 +33,7 @@ type contact struct {
 	// confirmed is when the latest request was sent that it took from us as its leader.
 	confirmed time.Time
 	regressed bool // it has lost entries that it had acknowledged
+	backlog   backlog
 
 	hint hint
 }
@@ -97,6 +98,7 @@ func (c *contacts) answered(id raft.ServerID, a answer) bool {
 		return false
 	}
 	p.match = max(p.match, a.match)
+	c.clearBacklog(id, p)
 	if a.lastLog > 0 {
 		p.lastLog = a.lastLog
 	}

@@ -21,7 +21,8 @@
 //     entries in the same order, or a snapshot, lead to the same state at the same
 //     index, and all that is said here of nodes that do not lead holds for it.
 //   - Membership changes that would lose the quorum are refused with the arithmetic.
-//     The leader keeps the voters (Config.Voters) by itself; it demotes, and never
+//     A voter counts only while it stores entries. The leader keeps the voters
+//     (Config.Voters) by itself; it gives a dead voter's vote to a spare, and never
 //     removes.
 //   - A snapshot that is restored, and a store that is recovered, have been read and
 //     checked as a whole before anything changes, and what was there is saved first.

@@ -26,11 +26,11 @@ const (
 
 // TestFaultRaft: five stores on real files, over links that are cut, held one way,
 // slow and broken, whose requests are doubled, late and lost, with leaders handed
-// over, voters demoted and promoted, nodes killed and replaced, and a snapshot every
-// 50 entries. A term has one leader; the state is the same at the same index; and what
-// clients were told of leases is linearizable: nothing acknowledged is lost, no read
-// is old. A seed fixes what is done to the cluster; the order in which the machine
-// runs its goroutines it does not.
+// over, voters demoted and promoted, nodes killed and replaced, appends and truncations
+// that fail, and a snapshot every 50 entries. A term has one leader; the state is the
+// same at the same index; and what clients were told of leases is linearizable: nothing
+// acknowledged is lost, no read is old. A seed fixes what is done to the cluster; the
+// order in which the machine runs its goroutines it does not.
 func TestFaultRaft(t *testing.T) {
 	took, seeds := fuzzTime, uint64(fuzzSeeds)
 	if faults.Long() {
@@ -46,7 +46,7 @@ func TestFaultRaft(t *testing.T) {
 			t.Fatal(faults.Replay(t.Name(), "./raftstore", seed, faults.Long()))
 		}
 	}
-	faults.Report(t, faults.InProcess, "five stores in trouble: links, kills, members, snapshots",
+	faults.Report(t, faults.InProcess, "five stores in trouble: links, kills, members, failed writes, snapshots",
 		"%d histories, %d troubles, %d terms, %d operations, %d of unknown outcome: all linearizable, 0 lost, one leader a term",
 		seeds, sum.troubles, sum.terms, sum.operations, sum.unknown)
 }
@@ -97,6 +97,8 @@ func fuzzRaft(t *testing.T, seed uint64, took time.Duration) fuzzed {
 		clients.Go(func() { z.client(i, rng) })
 	}
 	z.chaos.Store(true)
+	z.failReplacement(z.anyLeader()) // A short history might not draw this trouble.
+	z.heal()
 	for time.Now().Before(z.end) {
 		z.trouble()
 	}
@@ -146,11 +148,11 @@ func (z *fuzz) trouble() {
 	n := z.nodes[z.rng.IntN(len(z.nodes))]
 	other := z.nodes[z.rng.IntN(len(z.nodes))]
 	wait := time.Duration(200+z.rng.IntN(1200)) * time.Millisecond
-	kind := z.rng.IntN(8)
+	kind := z.rng.IntN(10)
 	if l := z.leader(); l != nil && z.rng.IntN(2) == 0 {
 		n = l
 	}
-	z.note("%s %s %s", [...]string{"isolate", "mute", "deafen", "halves", "slow", "break", "kill", "members"}[kind], n.host, other.host)
+	z.note("%s %s %s", [...]string{"isolate", "mute", "deafen", "halves", "slow", "break", "kill", "members", "writes", "replacement"}[kind], n.host, other.host)
 	switch kind {
 	case 0:
 		z.f.isolate(n.host, z.hosts(), true)
@@ -187,10 +189,33 @@ func (z *fuzz) trouble() {
 		z.mu.Unlock()
 	case 7:
 		z.members(n, other)
+	case 8:
+		z.failWrites(n)
+	case 9:
+		z.failReplacement(n)
 	}
 	time.Sleep(wait)
 	z.heal()
 	time.Sleep(time.Duration(z.rng.IntN(600)) * time.Millisecond)
+}
+
+// failWrites gives a node's log a random fault, until heal.
+func (z *fuzz) failWrites(n *member1) {
+	fault := logFaults[z.rng.IntN(len(logFaults))]
+	z.note("%s: %s", n.host, fault)
+	n.faults.set(fault)
+}
+
+// failReplacement cuts a node off while it takes a proposal, and lets it return with a failing log. A former leader must
+// then replace an uncommitted entry. The fault lasts until heal.
+func (z *fuzz) failReplacement(n *member1) {
+	z.f.isolate(n.host, z.hosts(), true)
+	_, err := n.Propose(within(z.t, time.Second), tickEnvelope())
+	z.note("%s is cut off: %v", n.host, err)
+	waitFor(z.t, func() bool { l := z.leader(); return l != nil && l != n })
+	z.failWrites(n)
+	z.f.isolate(n.host, z.hosts(), false)
+	time.Sleep(time.Second)
 }
 
 // members hands the leadership over, or changes who votes. A refusal is an answer.
@@ -223,6 +248,9 @@ func (z *fuzz) replaceOne() {
 }
 
 func (z *fuzz) heal() {
+	for _, n := range z.nodes {
+		n.faults.set(logFault{})
+	}
 	for _, a := range z.hosts() {
 		for _, b := range z.hosts() {
 			if a != b {

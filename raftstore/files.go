@@ -40,7 +40,7 @@ func openFiles(cfg Config, dir string, create bool) (f files, err error) {
 	if f.bolt, err = openBolt(cfg, dir, create); err != nil {
 		return f, err
 	}
-	f.log = &logStore{sumStore: f.bolt}
+	f.log = &logStore{LogStore: f.bolt, busy: &f.bolt.busy, log: cfg.Logger}
 	inner, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshots, newHCLog(cfg.Logger))
 	f.snapshots = &snapshotStore{SnapshotStore: inner, dir: filepath.Join(dir, snapshotDir)}
 	if err == nil {

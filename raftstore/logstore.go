@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"errors"
+	"log/slog"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -22,11 +23,14 @@ import (
 //   - The library panics when it cannot read an entry that it is about to apply. The
 //     damage stops the state first, and what the library gets for such an entry is
 //     neither applied nor sent.
-//   - A leader adopts a new configuration although it has failed to store the entry. It
-//     then uses a configuration that no log has, and refuses each later change: see
-//     retryConfiguration.
+//   - The library assumes that a failed write has changed neither the log nor its own
+//     state. Where that is false, logStore repeats the write until it succeeds: see
+//     mustComplete and DeleteRange.
 type logStore struct {
-	*sumStore
+	raft.LogStore
+	busy *busySince // of the disk
+	log  *slog.Logger
+
 	raft    atomic.Pointer[raft.Raft] // nil until the library has been started
 	damaged func(error)               // stops the state; nil before the start
 	stored  func(last uint64)         // called after each append; may be nil
@@ -36,36 +40,64 @@ type logStore struct {
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs implements raft.LogStore.
-func (s *logStore) StoreLogs(l []*raft.Log) error {
+func (s *logStore) StoreLogs(entries []*raft.Log) error {
+	if len(entries) == 0 {
+		return nil
+	}
 	failpoint.Hit(failpoint.RaftLog)
 	r := s.raft.Load()
-	ownConfiguration := r != nil && r.State() == raft.Leader && len(l) == 1 && l[0].Type == raft.LogConfiguration
-	err := s.sumStore.StoreLogs(l)
-	if err != nil && ownConfiguration {
-		err = s.retryConfiguration(r, l[0], err)
+	leads := r != nil && r.State() == raft.Leader // A heartbeat can end the leadership during the write.
+	write := func() error { return s.LogStore.StoreLogs(entries) }
+	err := write()
+	if err != nil && r != nil && s.mustComplete(r, entries[0], leads) {
+		err = s.retry(r, write, err)
 	}
 	failpoint.Hit(failpoint.RaftLogged)
-	if s.stored != nil && len(l) > 0 {
-		s.stored(l[len(l)-1].Index)
+	if s.stored != nil {
+		s.stored(entries[len(entries)-1].Index)
 	}
 	return err
 }
 
-// retryConfiguration repeats the write that has failed with err, until it succeeds or Raft is shut
-// down. Meanwhile the disk counts as hanging, so the other voters elect another leader.
-func (s *logStore) retryConfiguration(r *raft.Raft, entry *raft.Log, err error) error {
+// mustComplete reports whether the library would disagree with its log if it learnt that an append has failed. first is
+// the first entry of that append.
+func (s *logStore) mustComplete(r *raft.Raft, first *raft.Log, leads bool) bool {
+	// A leader adopts a new configuration even if the append fails, and then refuses each later change.
+	ownConfiguration := leads && first.Type == raft.LogConfiguration
+	// A follower has just removed conflicting entries. The library counts them as present until an append succeeds.
+	followsTruncation := first.Index <= r.LastIndex()
+	// An append whose last fsync fails is in the file nevertheless. A shorter append would overwrite only a part of it.
+	last, err := s.LastIndex()
+	mayBeStored := err != nil || last >= first.Index
+	return ownConfiguration || followsTruncation || mayBeStored
+}
+
+// DeleteRange implements raft.LogStore. The removal of entries that are not applied yet must complete, because a failed
+// removal may have taken effect, and the library would still count those entries. A compaction may fail.
+func (s *logStore) DeleteRange(low, high uint64) error {
+	write := func() error { return s.LogStore.DeleteRange(low, high) }
+	err := write()
+	if r := s.raft.Load(); err != nil && r != nil && high > r.AppliedIndex() {
+		return s.retry(r, write, err)
+	}
+	return err
+}
+
+// retry repeats the write that has failed with err, until it succeeds or Raft is shut down. Meanwhile the disk counts as
+// hanging: this node acknowledges no entry and grants no vote, and if it leads, the other voters elect another leader.
+func (s *logStore) retry(r *raft.Raft, write func() error, err error) error {
 	defer s.busy.start(time.Now())()
-	s.log.Warn("cannot write the raft configuration to disk, will retry", "error", err)
+	s.log.Warn("cannot write the raft log to disk, will retry", "error", err)
 	for err != nil && r.State() != raft.Shutdown {
 		time.Sleep(termRetry)
-		err = s.sumStore.StoreLog(entry)
+		err = write()
 	}
 	return err
 }
 
 // GetLog implements raft.LogStore.
 func (s *logStore) GetLog(index uint64, l *raft.Log) error {
-	err := s.sumStore.GetLog(index, l)
+	err := s.LogStore.GetLog(index, l)
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound) && s.standIn(index, l):
 		return nil

@@ -125,7 +125,7 @@ func testMembershipRefusals(t *testing.T) {
 			other = n
 		}
 	}
-	expect("removal of one of two", l.Remove(ctx, other.id, false), ErrQuorum, "2 voters need a quorum of 2, but only 1 would be reachable (reachable: "+l.id.Short()+"; unreachable: "+victim.id.Short()+")")
+	expect("removal of one of two", l.Remove(ctx, other.id, false), ErrQuorum, "2 voters need a quorum of 2, but only 1 would be available (available: "+l.id.Short()+"; unreachable: "+victim.id.Short()+")")
 	expect("removal of the dead one", l.Remove(ctx, victim.id, false), nil, "")
 }
 

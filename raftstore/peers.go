@@ -15,8 +15,8 @@ type Peer struct {
 	ID      ipam.NodeID // also the Raft server id
 	Address string      // where it is reached now
 	// State is leader, follower or candidate; "silent" when the leader gets no answer
-	// from it, "regressed" when it has lost entries that it had acknowledged; "" when
-	// this node does not know.
+	// from it, "stalled" when it answers but stores no new entries, "regressed" when it
+	// has lost entries that it had acknowledged; "" when this node does not know.
 	State string
 	Voter bool
 	// CommitIndex is exact for this node and 0 for the others: they tell it themselves.
@@ -97,6 +97,8 @@ func (s *Store) heard(r *raft.Raft, id raft.ServerID, p *Peer) {
 	switch {
 	case c.regressed:
 		p.State = "regressed"
+	case s.isStalled(id):
+		p.State = "stalled"
 	case s.answers(id):
 		p.State = "follower"
 	}

@@ -137,7 +137,7 @@ type seat struct {
 	voter    bool
 	leader   bool
 	eligible bool          // may become or stay a voter
-	healthy  bool          // answers, is in our term and close behind
+	healthy  bool          // answers, stores entries, is in our term and close behind
 	since    time.Duration // for how long it has been healthy, or unwell
 }
 
@@ -147,18 +147,17 @@ type votes struct {
 	leader          raft.ServerID // that should lead; "": whoever does
 }
 
-// planVoters says who should vote. The number of voters is odd: one more than an odd
+// planVoters says who should vote. It aims at an odd number of voters: one more than an odd
 // number stands no more failures but can lose one more vote. So
 //
-//   - an even number, which a removal or an operator has left, is made odd: without a
-//     dead voter, without one that should not vote, or with one more up to the target;
+//   - an even number is made odd: without a voter that should not vote, which also
+//     completes an exchange, or with one more up to the target;
 //   - below the target two are promoted together, or none;
 //   - a dead voter, and one that should not vote, changes places with a candidate;
-//   - two dead ones of five or seven are demoted together: the rest then stands the
-//     loss of one more;
 //   - voters beyond the target stay: an operator wanted them.
 //
-// It never demotes a healthy, eligible voter and never removes a member.
+// Without a candidate a dead voter keeps its vote, because it may return when others have
+// failed. planVoters never demotes a healthy, eligible voter and never removes a member.
 func planVoters(target int, stable, dead time.Duration, seats []seat) votes {
 	var all, lost, unwanted, candidates []seat
 	for _, s := range seats {
@@ -183,20 +182,18 @@ func planVoters(target int, stable, dead time.Duration, seats []seat) votes {
 		return votes{leader: to}
 	}
 	going := append(lost, unwanted...)
+	ineligible := slices.IndexFunc(going, func(s seat) bool { return !s.eligible })
 	n := len(all)
+	even := n%2 == 0
 	switch {
-	case n%2 == 0 && len(going) > 0:
-		return votes{demote: ids(going[:1])}
-	case n%2 == 0 && n < target && len(candidates) > 0:
+	case even && ineligible >= 0:
+		return votes{demote: []raft.ServerID{going[ineligible].id}}
+	case even && n < target && len(candidates) > 0:
 		return votes{promote: ids(candidates[:1])}
-	case n%2 == 0:
-		return votes{}
 	case n+2 <= target && len(candidates) >= 2:
 		return votes{promote: ids(candidates[:2])}
 	case len(going) > 0 && len(candidates) > 0:
 		return votes{promote: ids(candidates[:1]), demote: ids(going[:1])}
-	case len(lost) >= 2 && n >= 5:
-		return votes{demote: ids(lost[:2])}
 	}
 	return votes{}
 }

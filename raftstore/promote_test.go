@@ -60,12 +60,17 @@ func TestPlanVoters(t *testing.T) {
 		{5, "L V V c c", "3 4", "", ""},
 		{7, "L V V c c c", "3 4", "", ""},
 		{1, "L c c", "", "", ""},
-		{3, "L V V V", "", "", ""},      // somebody wanted four
-		{3, "L V V d", "", "3", ""},     // the dead one of four
-		{3, "L V d", "", "", ""},        // nobody to replace it
-		{3, "L V d c", "3", "2", ""},    // changes places
-		{3, "L V V- c", "", "", ""},     // it may come back
-		{5, "L V V d d", "", "3 4", ""}, // three stand one more loss
+		{3, "L V V V", "", "", ""}, // somebody wanted four
+		{3, "L V V d", "", "", ""}, // no spare
+		{3, "L V V d c", "4", "3", ""},
+		{5, "L V V d c", "4", "", ""}, // a vote is free
+		{3, "L V V d!", "", "3", ""},  // an operator wants it out
+		{3, "L V d", "", "", ""},      // nobody to replace it
+		{3, "L V d c", "3", "2", ""},  // changes places
+		{3, "L V V- c", "", "", ""},   // it may come back
+		{5, "L V V d d", "", "", ""},  // any three of the five must be able to elect
+		{5, "L V V d d c", "5", "3", ""},
+		{7, "L V V V d d d", "", "", ""},
 		{5, "L V V V d", "", "", ""},
 		{5, "L V V V d c", "5", "4", ""},
 		{3, "L V V! c", "3", "2", ""}, // draining
@@ -91,12 +96,12 @@ func TestPlanVoters(t *testing.T) {
 	}
 }
 
-// TestPlanVotersConverges: whatever the members are, the plans end, in an odd number
-// where that is possible, and nobody who is well and wanted has lost its vote.
+// TestPlanVotersConverges: whatever the members are, the plans end, and keep an odd number of voters odd. Nobody who
+// is well and wanted loses its vote, and a wanted voter loses its vote only to a spare.
 func TestPlanVotersConverges(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		words := rapid.SliceOfN(rapid.SampledFrom([]string{"V", "V-", "d", "c", "c!", "u", "x", "V!"}), 0, 9).Draw(t, "members")
+		words := rapid.SliceOfN(rapid.SampledFrom([]string{"V", "V-", "d", "c", "c!", "u", "x", "V!", "d!"}), 0, 9).Draw(t, "members")
 		target := rapid.SampledFrom([]int{1, 3, 5, 7}).Draw(t, "target")
 		seats := seatsOf(strings.Join(append([]string{"L"}, words...), " "))
 		for round := 0; ; round++ {
@@ -112,6 +117,9 @@ func TestPlanVotersConverges(t *testing.T) {
 				if slices.Contains(v.demote, s.id) {
 					if s.leader || s.healthy && s.eligible || !s.voter {
 						t.Fatalf("demotes %+v", s)
+					}
+					if s.eligible && len(v.promote) < len(v.demote) {
+						t.Fatalf("demotes %+v without a spare", s)
 					}
 					seats[i].voter = false
 				}

@@ -31,6 +31,14 @@ func (s *Store) answers(id raft.ServerID) bool {
 	return !c.last.IsZero() && time.Since(c.last) <= s.answersWithin() && !c.regressed
 }
 
+// isStalled reports whether a server answers, but stores no new entries. This node leads.
+func (s *Store) isStalled(id raft.ServerID) bool {
+	return s.trans != nil && s.answers(id) && s.trans.contacts.get(id).isStalled()
+}
+
+// stores reports whether a server can help to commit an entry now. This node leads.
+func (s *Store) stores(id raft.ServerID) bool { return s.answers(id) && !s.isStalled(id) }
+
 // trails returns how many of our entries a server lacked when it was last heard;
 // false when it was not heard in this term. This node leads.
 func (s *Store) trails(r *raft.Raft, id raft.ServerID) (uint64, bool) {
@@ -62,7 +70,7 @@ func (s *Store) hear(ctx context.Context, r *raft.Raft) {
 				continue
 			}
 			c := s.trans.contacts.get(srv.ID)
-			all = all && (c.silent != nil || c.term == term && c.match > 0)
+			all = all && (c.silent != nil || c.term == term && (c.match > 0 || c.backlog.rejected))
 		}
 		if all || term == 0 || !chans.Sleep(ctx, readPoll) {
 			return
@@ -89,13 +97,16 @@ func (s *Store) permitted(r *raft.Raft, next []raft.Server, c Change, pair bool)
 			return fmt.Errorf("%w: with 2 voters, losing either one stops the cluster", ErrQuorum)
 		}
 	}
-	return quorumOf(next, s.answers)
+	return s.checkQuorum(next)
 }
 
-// ready returns ErrNotReady when a node does not answer or is too far behind.
+// ready returns ErrNotReady when a node does not answer, is stalled, or is too far behind.
 func (s *Store) ready(r *raft.Raft, id raft.ServerID) error {
 	if !s.answers(id) {
 		return fmt.Errorf("%w: %s has not answered for %s", ErrNotReady, s.nameOf(nodeID(id)), s.answersWithin())
+	}
+	if s.isStalled(id) {
+		return fmt.Errorf("%w: %s does not store new entries", ErrNotReady, s.nameOf(nodeID(id)))
 	}
 	if behind, known := s.trails(r, id); !known || behind > maxTrail {
 		return fmt.Errorf("%w: %s is %d entries behind (maximum %d)", ErrNotReady, s.nameOf(nodeID(id)), behind, maxTrail)
@@ -103,31 +114,36 @@ func (s *Store) ready(r *raft.Raft, id raft.ServerID) error {
 	return nil
 }
 
-// quorumOf returns ErrQuorum with its arithmetic when the voters of a configuration
-// that answer are no majority.
-func quorumOf(list []raft.Server, answers func(raft.ServerID) bool) error {
-	var up, down []string
+// checkQuorum returns ErrQuorum with its arithmetic when the voters of a configuration
+// that store entries are no majority.
+func (s *Store) checkQuorum(list []raft.Server) error {
+	var up, down, stalled []string
 	for _, v := range voters(list) {
-		if answers(v.ID) {
-			up = append(up, nodeID(v.ID).Short())
-		} else {
-			down = append(down, nodeID(v.ID).Short())
+		name := nodeID(v.ID).Short()
+		switch {
+		case s.isStalled(v.ID):
+			stalled = append(stalled, name)
+		case s.answers(v.ID):
+			up = append(up, name)
+		default:
+			down = append(down, name)
 		}
 	}
-	all := len(up) + len(down)
+	all := len(voters(list))
 	need := all/2 + 1
 	if len(up) >= need {
 		return nil
 	}
-	slices.Sort(up)
-	slices.Sort(down)
-	return fmt.Errorf("%w: %d voters need a quorum of %d, but only %d would be reachable (reachable: %s; unreachable: %s)",
-		ErrQuorum, all, need, len(up), orNone(up), orNone(down))
+	groups := fmt.Sprintf("available: %s; unreachable: %s", orNone(up), orNone(down))
+	if len(stalled) > 0 {
+		groups += "; stalled: " + orNone(stalled)
+	}
+	return fmt.Errorf("%w: %d voters need a quorum of %d, but only %d would be available (%s)", ErrQuorum, all, need, len(up), groups)
 }
 
 func orNone(names []string) string {
 	if len(names) == 0 {
 		return "none"
 	}
-	return strings.Join(names, ", ")
+	return strings.Join(slices.Sorted(slices.Values(names)), ", ")
 }

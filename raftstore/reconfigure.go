@@ -59,14 +59,14 @@ func (s *Store) reconfigure(ctx context.Context, r *raft.Raft, c Change, pair bo
 	}
 }
 
-// settle waits a moment until all voters that answer have a new configuration. The
+// settle waits a moment until all voters that store entries have a new configuration. The
 // majority that has committed it need not be one that can elect a leader without this
 // node: the library refuses its vote to a voter that it does not know as such.
 func (s *Store) settle(ctx context.Context, r *raft.Raft, index uint64) {
 	for end := time.Now().Add(s.cfg.HeartbeatTimeout); time.Now().Before(end); {
 		have := true
 		for _, v := range voters(servers(r)) {
-			if v.ID != raft.ServerID(s.cfg.NodeID) && s.answers(v.ID) && s.trans.contacts.get(v.ID).match < index {
+			if v.ID != raft.ServerID(s.cfg.NodeID) && s.stores(v.ID) && s.trans.contacts.get(v.ID).match < index {
 				have = false
 			}
 		}

@@ -18,7 +18,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"stellar.io/stellar/internal/base/atomicfile"
-	"stellar.io/stellar/internal/base/failpoint"
 )
 
 // snapshotStore is the library's. It remembers what it was given last, and covers by a
@@ -73,14 +72,48 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	if err != nil {
 		return nil, err
 	}
-	sink, err := s.SnapshotStore.Create(version, index, term, config, configIndex, trans)
+	inner, err := s.SnapshotStore.Create(version, index, term, config, configIndex, trans)
+	if err != nil {
+		return nil, errors.Join(err, s.removeUnstarted(index, term))
+	}
+	sink, err := newSnapshotSink(inner, s, snapshotAt{index, term})
 	if err != nil {
 		return nil, err
 	}
 	if _, err := sink.Write(head); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	return &snapshotSink{sink, s, snapshotAt{index, term}}, nil
+	return sink, nil
+}
+
+// removeUnstarted removes the directory that a failed Create of the library has left. That directory has no state file,
+// unlike that of a snapshot in progress.
+func (s *snapshotStore) removeUnstarted(index, term uint64) error {
+	list, err := os.ReadDir(s.dir)
+	for _, e := range list {
+		unfinished := strings.HasPrefix(e.Name(), fmt.Sprintf("%d-%d-", term, index)) && strings.HasSuffix(e.Name(), ".tmp")
+		dir := filepath.Join(s.dir, e.Name())
+		if unfinished && isMissing(filepath.Join(dir, snapshotStateFile)) {
+			err = errors.Join(err, os.RemoveAll(dir))
+		}
+	}
+	return err
+}
+
+func isMissing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// remember records a snapshot that is complete. The library takes one snapshot and is given
+// another at the same time: the one with the higher index is the one that was given.
+func (s *snapshotStore) remember(at snapshotAt) {
+	for {
+		old := s.last.Load()
+		if old != nil && old.index >= at.index || s.last.CompareAndSwap(old, &at) {
+			return
+		}
+	}
 }
 
 // Open implements raft.SnapshotStore. It returns ErrCorrupt when the snapshot is
@@ -128,32 +161,6 @@ func readHead(b *bufio.Reader, meta *raft.SnapshotMeta) (int64, error) {
 		return 0, errors.New("snapshot metadata does not match its content")
 	}
 	return int64(len(head)), nil
-}
-
-type snapshotSink struct {
-	raft.SnapshotSink
-	store *snapshotStore
-	at    snapshotAt
-}
-
-// Close implements raft.SnapshotSink. The names come first: the library renames the
-// directory, and removes from the log what the snapshot holds once this has returned.
-func (s *snapshotSink) Close() error {
-	if err := atomicfile.SyncDir(filepath.Join(s.store.dir, s.ID()+".tmp")); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, s.Cancel())
-	}
-	if err := s.SnapshotSink.Close(); err != nil {
-		return err
-	}
-	failpoint.Hit(failpoint.SnapshotNamed)
-	// The library takes one snapshot and is given another at the same time: the one
-	// with the higher index is the one that was given.
-	for {
-		old := s.store.last.Load()
-		if old != nil && old.index >= s.at.index || s.store.last.CompareAndSwap(old, &s.at) {
-			return nil
-		}
-	}
 }
 
 // examine reads all snapshots in dir, also those that the library would remove next. It

@@ -231,7 +231,7 @@ func (s *Store) start() (*raft.Raft, error) {
 	s.log = cache
 	s.fsm.restored = s.forgetLog
 	s.files.log.damaged = s.fsm.stop
-	r, err := raft.NewRaft(s.cfg.raft(), s.fsm, cache, s.files.bolt, s.files.snapshots, trans)
+	r, err := raft.NewRaft(s.cfg.raft(), s.fsm, cache, &voteStore{StableStore: s.files.bolt}, s.files.snapshots, trans)
 	if err != nil {
 		if s.trans != nil {
 			err = errors.Join(err, s.trans.Close())
@@ -242,6 +242,7 @@ func (s *Store) start() (*raft.Raft, error) {
 	s.files.log.raft.Store(r)
 	if s.trans != nil {
 		s.trans.raft.Store(r)
+		s.trans.start(s.trans.receive) // The log can handle a failed write only once it knows r.
 	}
 	s.hasten(r)
 	s.mu.Lock()

@@ -23,7 +23,7 @@ func (s *Store) transfer(ctx context.Context, r *raft.Raft, to raft.ServerID) er
 	if to == "" {
 		best, ok := s.successor(r, list)
 		if !ok {
-			return fmt.Errorf("%w: no other voter answers", ErrNotReady)
+			return fmt.Errorf("%w: no other voter answers and stores entries", ErrNotReady)
 		}
 		to = best.ID
 	}
@@ -71,13 +71,13 @@ func (s *Store) waitSuccessor(ctx context.Context, r *raft.Raft, self raft.Serve
 	}
 }
 
-// successor returns the voter that answers and is least behind.
+// successor returns the voter that stores entries and is least behind.
 func (s *Store) successor(r *raft.Raft, list []raft.Server) (raft.Server, bool) {
 	var best raft.Server
 	var least uint64
 	found := false
 	for _, v := range voters(list) {
-		if v.ID == raft.ServerID(s.cfg.NodeID) || !s.answers(v.ID) {
+		if v.ID == raft.ServerID(s.cfg.NodeID) || !s.stores(v.ID) {
 			continue
 		}
 		behind, known := s.trails(r, v.ID)

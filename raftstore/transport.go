@@ -28,6 +28,7 @@ const rpcTimeout = 3 * time.Second
 //   - It does not end what waits for an answer when Raft is shut down.
 //   - A leader whose disk hangs goes on with its heartbeats, which never touch the disk,
 //     and nobody else is elected (hashicorp/raft#503): it sends nothing any more.
+//   - Some requests of peers must not reach the library as they are: see inbound.go.
 type transport struct {
 	*raft.NetworkTransport
 	local    raft.ServerAddress
@@ -35,6 +36,7 @@ type transport struct {
 	contacts *contacts
 	raft     atomic.Pointer[raft.Raft] // nil until the library has been started
 	hung     func() bool               // the disk hangs
+	requests chan raft.RPC             // from receive to the library
 
 	activity  *activity
 	lastIndex atomic.Uint64 // of the last append to the log
@@ -51,7 +53,7 @@ type transport struct {
 func newTransport(cfg Config, hung func() bool, a *activity) *transport {
 	t := &transport{
 		local: raft.ServerAddress(cfg.Address), streams: newStreams(cfg.Streams), ended: make(chan struct{}), hung: hung,
-		activity: a, lateAfter: cfg.HeartbeatTimeout / 10,
+		requests: make(chan raft.RPC), activity: a, lateAfter: cfg.HeartbeatTimeout / 10,
 		heartbeatsSuffice: cfg.HeartbeatTimeout/2 <= cfg.LeaderLeaseTimeout, // they are at most a fifth of it apart
 	}
 	t.contacts = newContacts(raft.ServerID(cfg.NodeID), cfg.Logger)
@@ -134,6 +136,14 @@ func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 	return req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }
 
+// lastIndexOf returns the index up to which a follower's log matches the leader's, once it has accepted req.
+func lastIndexOf(req *raft.AppendEntriesRequest) uint64 {
+	if n := len(req.Entries); n > 0 {
+		return req.Entries[n-1].Index
+	}
+	return req.PrevLogEntry
+}
+
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if t.hung() {
@@ -142,8 +152,10 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	if err := t.waitAnswering(id, req.Term); err != nil {
 		return err
 	}
+	sent := time.Now()
 	err := t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)
 	if err != nil {
+		t.contacts.missed(id, req.Term, backlog{index: req.LastLogIndex, since: sent})
 		t.contacts.failed(id, err)
 	} else {
 		t.contacts.answered(id, answer{term: req.Term, match: matchIf(resp.Success, req.LastLogIndex)})
@@ -160,6 +172,9 @@ func matchIf(ok bool, index uint64) uint64 {
 
 // record notes what an answer, or its absence, tells.
 func (t *transport) record(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, acked uint64, sent time.Time, err error) {
+	if missed, ok := backlogOf(req, resp, sent, err); ok {
+		t.contacts.missed(id, req.Term, missed)
+	}
 	if err != nil {
 		t.contacts.failed(id, err)
 		t.late(id)
@@ -170,10 +185,7 @@ func (t *transport) record(id raft.ServerID, req *raft.AppendEntriesRequest, res
 		a.confirmed = sent
 	}
 	if resp.Success && !isHeartbeat(req) {
-		a.match = req.PrevLogEntry
-		if n := len(req.Entries); n > 0 {
-			a.match = req.Entries[n-1].Index
-		}
+		a.match = lastIndexOf(req)
 	}
 	if t.contacts.answered(id, a) {
 		t.sendHint(id)

@@ -14,22 +14,30 @@ import (
 
 // refuseWrites makes every write to the node's Raft log fail until repair is called. The log stays readable.
 func (n *member1) refuseWrites() (repair func()) {
+	return n.reopenLog(&bbolt.Options{ReadOnly: true})
+}
+
+// refuseGrowth keeps the node's log file from growing until repair is called. As on a full disk, writes that fit into
+// the file's free pages still succeed.
+func (n *member1) refuseGrowth() (repair func()) {
+	return n.reopenLog(&bbolt.Options{MaxSize: 1, NoFreelistSync: true})
+}
+
+// reopenLog makes the node use its log file with the given options until repair is called.
+func (n *member1) reopenLog(options *bbolt.Options) (repair func()) {
 	store, path := n.files.bolt, filepath.Join(n.cfg.Dir, logFile)
 	reopenWith := func(open func() (*raftboltdb.BoltStore, error)) {
+		synctest.Wait()
 		store.using.Lock()
 		store.open = open
 		store.using.Unlock()
 		store.reopen()
 	}
 	openWritable := store.open
-	synctest.Wait()
 	reopenWith(func() (*raftboltdb.BoltStore, error) {
-		return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{ReadOnly: true}})
+		return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options, MsgpackUseNewTimeFormat: true})
 	})
-	return func() {
-		synctest.Wait()
-		reopenWith(openWritable)
-	}
+	return func() { reopenWith(openWritable) }
 }
 
 // TestDiskFillsAfterStart checks that a server still sees the cluster's changes and the results of its own proposals

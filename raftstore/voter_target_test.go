@@ -7,7 +7,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestStoredVoterTarget: the leader fills a target of five again after two voters were dead.
+// TestStoredVoterTarget: the leader fills a stored target of five.
 func TestStoredVoterTarget(t *testing.T) { simulate(t, testStoredVoterTarget) }
 
 func testStoredVoterTarget(t *testing.T) {
@@ -35,19 +35,57 @@ func testStoredVoterTarget(t *testing.T) {
 	}
 	propose(ipam.SetVoters{Target: 5})
 	awaitVoters(5)
+}
 
-	var dead []*member1
-	for _, n := range b.nodes {
-		if n != b.anyLeader() && len(dead) < 2 {
-			dead = append(dead, n)
-		}
+// TestAnyThreeOfFiveElect: two of five voters are off for long. They return when two others have failed.
+func TestAnyThreeOfFiveElect(t *testing.T) { simulate(t, testAnyThreeOfFiveElect) }
+
+func testAnyThreeOfFiveElect(t *testing.T) {
+	b := newBed(t, func(c *Config) { c.Voters = 5 })
+	b.form(5, 5)
+	for _, n := range b.nodes[3:] {
+		n.stop()
 	}
-	for _, n := range dead {
+	time.Sleep(20 * b.nodes[0].cfg.DeadTime)
+	for _, n := range b.nodes[1:3] {
+		n.stop()
+	}
+	time.Sleep(5 * time.Second)
+	for _, n := range b.nodes[3:] {
+		n.restart()
+	}
+	waitIn(t, time.Minute, func() bool { return b.leader() != nil })
+	mustProposeAny(t, b, 1)
+	b.same()
+}
+
+// TestVoteForFormerSpare: of three running voters, the one with the longest log got its vote while another was off.
+func TestVoteForFormerSpare(t *testing.T) { simulate(t, testVoteForFormerSpare) }
+
+func testVoteForFormerSpare(t *testing.T) {
+	b := newBed(t, func(c *Config) { c.Voters = 5 })
+	b.form(5, 5)
+	spare := b.join(5)
+	b.same()
+	replaced, returning, behind := b.nodes[3], b.nodes[4], b.nodes[2]
+	replaced.stop()
+	time.Sleep(replaced.cfg.DeadTime / 2)
+	returning.stop()
+	waitIn(t, time.Minute, func() bool { _, votes := behind.Member(spare.id); return votes })
+	if _, votes := behind.Member(returning.id); !votes {
+		t.Fatal("the spare has replaced the wrong voter")
+	}
+	behind.stop()
+	mustProposeAny(t, b, 1)
+	for _, n := range b.nodes[:2] {
 		b.f.kill(n.host, b.hosts())
+		n.stop()
 	}
-	awaitVoters(3)
-	for _, n := range dead {
-		b.f.isolate(n.host, b.hosts(), false)
-	}
-	awaitVoters(5)
+	time.Sleep(5 * time.Second)
+
+	returning.restart()
+	behind.restart()
+	waitIn(t, time.Minute, func() bool { return b.leader() != nil })
+	mustProposeAny(t, b, 1)
+	b.same()
 }
