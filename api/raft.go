@@ -14,6 +14,7 @@ const (
 	RaftFollower  = "follower"
 	RaftCandidate = "candidate"
 	RaftSilent    = "silent"    // does not answer the leader
+	RaftStalled   = "stalled"   // answers the leader, but stores no new entries
 	RaftRegressed = "regressed" // has lost entries that it had acknowledged
 )
 
@@ -89,8 +90,8 @@ type RaftStats struct {
 	Servers     int           `json:"servers"` // voters and others
 	LogBytes    int64         `json:"logBytes"`
 	Generation  uint64        `json:"generation"`
-	// Tolerates is how many more voters may fail now before the cluster loses its quorum. A voter that does not answer
-	// has failed already. Tolerates is 0 without a leader.
+	// Tolerates is how many more voters may fail now before the cluster loses its quorum. A voter that does not answer,
+	// or is stalled, has failed already. Tolerates is 0 without a leader.
 	Tolerates int    `json:"tolerates"`
 	Error     string `json:"error"` // why Raft was stopped on this node; empty: it was not
 	// Ahead is the index of the leader's state that the node shows while its own

@@ -102,7 +102,7 @@ func TestReturnAfterRaftRemove(t *testing.T) {
 }
 
 // TestFiveVotersAfterUpgrade: a cluster that had five voters before it could store that number keeps five through an
-// outage of two. A spare still replaces a dead voter, which then returns without a vote.
+// outage of two, so that any three elect a leader. A spare still replaces a dead voter, which then returns without a vote.
 func TestFiveVotersAfterUpgrade(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
@@ -129,14 +129,21 @@ func TestFiveVotersAfterUpgrade(t *testing.T) {
 		}
 	}
 
-	outage := time.After(2 * deadTime)
-	for _, n := range five[3:] {
-		_ = n.stopAgent(syscall.SIGKILL) // A killed agent ends with an error.
+	kill := func(nodes []*node) {
+		for _, n := range nodes {
+			_ = n.stopAgent(syscall.SIGKILL) // A killed agent ends with an error.
+		}
 	}
-	a.awaitVoterNames(deadTime, "abc")
-	a.awaitStatus("quorum WARN", "5 nodes should vote, but there is no answer from d, e")
-	<-outage
+	kill(five[3:])
+	time.Sleep(deadTime + 2*promotionTurn)
+	a.awaitStatus("quorum WARN 3 of 5 voters answer; the cluster tolerates no failure; no answer from d, e")
+	kill(five[1:3])
+	a.awaitStatus("leader WARN")
 	for _, n := range five[3:] {
+		n.returns()
+	}
+	a.token() // The three that run have elected a leader.
+	for _, n := range five[1:3] {
 		n.returns()
 	}
 	a.awaitVoterNames(0, "abcde")

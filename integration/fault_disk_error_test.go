@@ -3,9 +3,6 @@
 package integration
 
 import (
-	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -134,38 +131,15 @@ func TestFaultDiskAlone(t *testing.T) {
 // three, and then with room again.
 func TestFaultTmpfsFull(t *testing.T) {
 	var data string
-	b := startFaults(t, 3, faultOptions{before: func(nodes []*node) {
-		n := nodes[0]
-		n.mayLog = "level=ERROR"
-		data = filepath.Join(n.dir, "data")
-		if err := errors.Join(os.Mkdir(data, 0o700), syscall.Mount("stellar-test", data, "tmpfs", 0, "size=8m,mode=0700")); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			n.stopAll()
-			n.eventually("nobody uses the file system", func() error { return syscall.Unmount(data, 0) })
-		})
-	}})
+	b := startFaults(t, 3, faultOptions{before: func(nodes []*node) { data = nodes[0].onTmpfs() }})
 	b.load()
 	n := b.nodes[0]
 	for range rounds() {
-		filler, err := os.Create(filepath.Join(data, "filler"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		room := make([]byte, 4096)
-		for err == nil {
-			_, err = filler.Write(room)
-		}
-		if !errors.Is(err, syscall.ENOSPC) {
-			t.Fatal(err)
-		}
+		free := fillFileSystem(t, data)
 		if why := n.reason("store"); !strings.Contains(why, "no space left") && !strings.Contains(why, "has not answered") {
 			t.Errorf("status: %s", why)
 		}
-		if err := errors.Join(filler.Close(), os.Remove(filler.Name())); err != nil {
-			t.Fatal(err)
-		}
+		free()
 		b.settled()
 	}
 	faults.Report(t, faults.Both, "tmpfs full under the data of one node of 3", "%d times: %s", rounds(), b.finish())

@@ -108,8 +108,9 @@ type RaftPeer struct {
 	Node    string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Id      string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// leader, follower, candidate; silent: does not answer the leader; regressed:
-	// has lost entries that it had acknowledged. Empty: not known.
+	// leader, follower, candidate; silent: does not answer the leader; stalled:
+	// answers, but stores no new entries; regressed: has lost entries that it had
+	// acknowledged. Empty: not known.
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	Voter bool   `protobuf:"varint,5,opt,name=voter,proto3" json:"voter,omitempty"`
 	// 0: not known.

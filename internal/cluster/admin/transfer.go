@@ -60,7 +60,7 @@ func (n *Parts) transferOnce(ctx context.Context, id string) (leader string, err
 // refuseBriefLeader refuses a transfer to a draining voter, which would pass the leadership on at once. The empty id
 // stands for any other voter.
 func refuseBriefLeader(q membership.Quorum, id string) error {
-	available := func(m membership.RaftMember) bool { return m.Voter && m.Answers() }
+	available := func(m membership.RaftMember) bool { return m.Voter && m.Available() }
 	targets := q.Select(func(m membership.RaftMember) bool {
 		isRequested := id == "" || m.ID == id
 		return isRequested && available(m) && m.State != api.RaftLeader

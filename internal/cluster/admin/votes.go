@@ -92,13 +92,15 @@ func (n *Parts) beginWithdrawal(ctx context.Context, id ipam.NodeID, force bool)
 	if err != nil || !q.Member(id).Voter {
 		return q, err
 	}
-	left := q.Without(id).Count()
-	required := left.Voters/2 + 1
+	left := q.Without(id)
+	voters, available := left.Count().Voters, left.AvailableVoters()
+	required := voters/2 + 1
 	switch {
-	case left.Voters == 0:
+	case voters == 0:
 		err = fmt.Errorf("%w: %s is the last voter", raftstore.ErrQuorum, n.NameOf(id))
-	case left.Answering < required && !force:
-		err = fmt.Errorf("%w: without %s, the quorum is %d, but only %d of the voters would answer", raftstore.ErrQuorum, n.NameOf(id), required, left.Answering)
+	case available < required && !force:
+		err = fmt.Errorf("%w: without %s, the quorum is %d, but only %d of the voters would answer and store entries",
+			raftstore.ErrQuorum, n.NameOf(id), required, available)
 	}
 	return q, membership.Outcome(err)
 }

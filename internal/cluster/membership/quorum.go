@@ -28,19 +28,24 @@ type RaftMember struct {
 	Eligible bool
 }
 
-// Answers reports whether the member can take part in a decision now.
+// Answers reports whether the member is in contact with the leader, and has its acknowledged entries.
 func (m RaftMember) Answers() bool {
 	return m.State != "" && m.State != api.RaftSilent && m.State != api.RaftRegressed
 }
 
-// isSpare reports whether the member would get a vote that became free.
-func (m RaftMember) isSpare() bool { return !m.Voter && m.Eligible && m.Answers() }
+// Available reports whether the member can help to commit an entry now.
+func (m RaftMember) Available() bool { return m.Answers() && m.State != api.RaftStalled }
 
-// shouldYield reports whether the leader takes the member's vote as soon as it can.
-func (m RaftMember) shouldYield() bool {
-	dead := !m.Answers() && m.LastContact >= raftstore.DefaultConfig().DeadTime
-	return m.Voter && (dead || !m.Eligible)
+// isSpare reports whether the member would get a vote that became free.
+func (m RaftMember) isSpare() bool { return !m.Voter && m.Eligible && m.Available() }
+
+// isDeadVoter reports whether the leader gives the member's vote to the next spare.
+func (m RaftMember) isDeadVoter() bool {
+	return m.Voter && !m.Answers() && m.LastContact >= raftstore.DefaultConfig().DeadTime
 }
+
+// isUnwantedVoter reports whether the member votes although an operator has drained or demoted it.
+func (m RaftMember) isUnwantedVoter() bool { return m.Voter && !m.Eligible }
 
 // Member returns the member with the given ID, or the zero value.
 func (q Quorum) Member(id ipam.NodeID) RaftMember {
@@ -67,11 +72,16 @@ func (q Quorum) Select(matches func(RaftMember) bool) []RaftMember {
 	return slices.DeleteFunc(slices.Clone(q.Members), func(m RaftMember) bool { return !matches(m) })
 }
 
+// AvailableVoters counts the voters that can help to commit an entry now.
+func (q Quorum) AvailableVoters() int {
+	return len(q.Select(func(m RaftMember) bool { return m.Voter && m.Available() }))
+}
+
 // Count counts the voters, and the failures that they tolerate now.
 func (q Quorum) Count() api.RaftQuorum {
 	voters := len(q.Select(func(m RaftMember) bool { return m.Voter }))
 	answering := len(q.Select(func(m RaftMember) bool { return m.Voter && m.Answers() }))
-	return api.RaftQuorum{Voters: voters, Answering: answering, Tolerates: max(0, answering-(voters/2+1))}
+	return api.RaftQuorum{Voters: voters, Answering: answering, Tolerates: max(0, q.AvailableVoters()-(voters/2+1))}
 }
 
 // WithVote returns the quorum after a member has gained or lost its vote.
@@ -119,16 +129,18 @@ func voterTarget(voters int) int {
 // planVoters in package raftstore, and assumes that no member fails or returns meanwhile.
 func (q Quorum) Settled() Quorum {
 	for {
-		voters, spares, yielding := q.Count().Voters, q.Select(RaftMember.isSpare), q.Select(RaftMember.shouldYield)
+		voters, spares, unwanted := q.Count().Voters, q.Select(RaftMember.isSpare), q.Select(RaftMember.isUnwantedVoter)
+		yielding := append(q.Select(RaftMember.isDeadVoter), unwanted...)
 		even := voters%2 == 0
 		fillsEven := even && voters < q.Target && len(spares) > 0
-		addsPair := !even && voters+2 <= q.Target && len(spares) >= 2
-		replaces := !even && len(yielding) > 0 && len(spares) > 0
+		addsPair := voters+2 <= q.Target && len(spares) >= 2
 		switch {
-		case even && len(yielding) > 0:
-			q = q.WithVote(ipam.NodeID(yielding[0].ID), false)
-		case fillsEven, addsPair, replaces: // The next round completes a pair or a replacement.
+		case even && len(unwanted) > 0:
+			q = q.WithVote(ipam.NodeID(unwanted[0].ID), false)
+		case fillsEven, addsPair: // The next round completes a pair.
 			q = q.WithVote(ipam.NodeID(spares[0].ID), true)
+		case len(yielding) > 0 && len(spares) > 0:
+			q = q.WithVote(ipam.NodeID(yielding[0].ID), false).WithVote(ipam.NodeID(spares[0].ID), true)
 		default:
 			return q
 		}

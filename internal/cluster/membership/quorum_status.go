@@ -36,9 +36,18 @@ func (q Quorum) evaluate(nameOf func(ipam.NodeID) string) (state api.CheckState,
 	silentVoters := q.Select(func(m RaftMember) bool { return m.Voter && !m.Answers() })
 	silentSpares := q.Select(func(m RaftMember) bool { return !m.Voter && m.Eligible && !m.Answers() })
 	belowChosenTarget := q.Target > minVoterTarget && count.Voters < q.Target
+	stalledVoters := q.Select(func(m RaftMember) bool { return m.Voter && m.State == api.RaftStalled })
+	if len(stalledVoters) > 0 {
+		reason += "; new entries are not stored on " + namesOf(stalledVoters)
+	}
+	if len(stalledVoters) > 0 && q.AvailableVoters() <= count.Voters/2 {
+		reason += ", so no change is committed"
+	}
 	switch {
 	case len(silentVoters) > 0:
 		return api.Warn, reason + "; no answer from " + namesOf(silentVoters), cause.FixPeer(namesOf(silentVoters[:1]))
+	case len(stalledVoters) > 0:
+		return api.Warn, reason, cause.OnNode(namesOf(stalledVoters[:1]), "stellar check")
 	case belowChosenTarget && len(silentSpares) > 0:
 		reason += fmt.Sprintf("; %d nodes should vote, but there is no answer from %s", q.Target, namesOf(silentSpares))
 		return api.Warn, reason, cause.FixPeer(namesOf(silentSpares[:1]))
@@ -55,7 +64,7 @@ func (q Quorum) evaluate(nameOf func(ipam.NodeID) string) (state api.CheckState,
 // twoVotersFix says how to get three voters, or one. With two, the loss of either stops the cluster.
 func (q Quorum) twoVotersFix(nameOf func(ipam.NodeID) string) string {
 	onLeader := func(command string) string { return cause.OnNode(q.Leader().Node, command) }
-	if demoted := q.Select(func(m RaftMember) bool { return m.Demoted && m.Answers() }); len(demoted) > 0 {
+	if demoted := q.Select(func(m RaftMember) bool { return m.Demoted && m.Available() }); len(demoted) > 0 {
 		return onLeader("stellar raft promote " + namesOf(demoted[:1]))
 	}
 	if i := slices.IndexFunc(q.controlNodes, func(id ipam.NodeID) bool { return q.Member(id).ID == "" }); i >= 0 {

@@ -14,7 +14,7 @@ import (
 )
 
 // parseQuorum reads one word for each control node. The nodes are named a, b, c and so on, and a leads. A word is
-// "voter" or "spare", optionally followed by "/silent", "/dead", "/demoted" or "/draining".
+// "voter" or "spare", optionally followed by "/silent", "/stalled", "/dead", "/demoted" or "/draining".
 func parseQuorum(target int, members string) Quorum {
 	q := Quorum{Target: target}
 	for i, word := range strings.Fields(members) {
@@ -27,6 +27,8 @@ func parseQuorum(target int, members string) Quorum {
 			m.State = api.RaftLeader
 		case condition == "silent":
 			m.State, m.LastContact = api.RaftSilent, time.Second
+		case condition == "stalled":
+			m.State = api.RaftStalled
 		case condition == "dead":
 			m.State, m.LastContact = api.RaftSilent, time.Hour
 		}
@@ -54,6 +56,9 @@ func TestQuorumStatus(t *testing.T) {
 		{3, "voter voter voter/silent spare", api.Warn, "2 of 3 voters answer; the cluster tolerates no failure; no answer from c", "on node c: stellar check"},
 		{5, "voter voter voter voter voter/dead", api.Warn, "4 of 5 voters answer; the cluster tolerates 1 failure; no answer from e", "on node e: stellar check"},
 		{5, "voter voter voter spare spare/dead", api.Warn, "3 voters; the cluster tolerates 1 failure; 5 nodes should vote, but there is no answer from e", "on node e: stellar check"},
+		{3, "voter voter voter/stalled", api.Warn, "3 voters; the cluster tolerates no failure; new entries are not stored on c", "on node c: stellar check"},
+		{3, "voter voter/silent voter/stalled", api.Warn, "2 of 3 voters answer; the cluster tolerates no failure; new entries are not stored on c, so no change is committed; no answer from b", "on node b: stellar check"},
+		{3, "voter voter voter spare/stalled", api.OK, "3 voters; the cluster tolerates 1 failure", ""},
 		{3, "voter voter spare/demoted", api.OK, "2 voters; the cluster tolerates no failure; demoted: c", "on node a: stellar raft promote c"},
 		{3, "voter voter", api.OK, "2 voters; the cluster tolerates no failure", "on node a: stellar raft demote b"},
 		{3, "voter voter spare", api.OK, "2 voters; the cluster tolerates no failure", ""},
@@ -82,7 +87,9 @@ func TestQuorumWithout(t *testing.T) {
 		{5, "voter voter voter voter voter voter", 5, 5},
 		{5, "voter voter voter voter voter spare/dead", 5, 5},
 		{5, "voter voter voter spare/dead spare/dead", 3, 3},
-		{5, "voter voter voter voter/dead voter", 3, 3},
+		{5, "voter voter voter voter/dead voter", 3, 4},
+		{5, "voter voter voter voter/dead spare voter", 3, 4},
+		{3, "voter voter spare/stalled voter", 3, 2},
 		{5, "voter voter voter voter/draining voter", 3, 3},
 		{5, "voter voter voter voter voter voter/demoted", 5, 5},
 		{7, "voter voter voter voter voter voter voter", 5, 6},

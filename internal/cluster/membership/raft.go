@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -51,8 +52,8 @@ func (n *Member) RaftPeers(ctx context.Context) []api.RaftPeer {
 	}
 	for i := range all {
 		for _, o := range own {
-			// This node knows its own progress better than the leader does.
-			if all[i].ID == o.ID && o.CommitIndex > 0 {
+			// This node knows its own progress better than the leader does, but only the leader finds it stalled.
+			if all[i].ID == o.ID && o.CommitIndex > 0 && all[i].State != api.RaftStalled {
 				all[i].State, all[i].CommitIndex = o.State, o.CommitIndex
 			}
 		}
@@ -104,24 +105,24 @@ func (n *Member) HandOver(ctx context.Context, id ipam.NodeID, force bool) error
 }
 
 // CheckQuorumWithout checks that the cluster can work without the given node. It fails if the node is the last voter.
-// Unless force is set, it also fails if the remaining reachable voters would not form a quorum.
+// Unless force is set, it also fails if the remaining available voters would not form a quorum.
 func (n *Member) CheckQuorumWithout(ctx context.Context, id ipam.NodeID, force bool) error {
-	voters, answering := 0, 0
+	voters, available := 0, 0
 	for _, other := range n.RaftPeers(ctx) {
 		if !other.Voter || other.ID == string(id) {
 			continue
 		}
 		voters++
-		if other.State != api.RaftSilent {
-			answering++
+		if !slices.Contains([]string{api.RaftSilent, api.RaftStalled, api.RaftRegressed}, other.State) {
+			available++
 		}
 	}
 	if n.Votes(id) && voters == 0 {
 		return n.errLastVoter(id)
 	}
-	if !force && answering < voters/2+1 {
-		return api.Errorf(api.CodeConflict, "removal would lose quorum: %s left, %d reachable, %d required", plural.Count(voters, "voter"), answering, voters/2+1).
-			WithHint("start the servers that `stellar raft peers` shows as unreachable, or remove those first")
+	if !force && available < voters/2+1 {
+		return api.Errorf(api.CodeConflict, "removal would lose quorum: %s left, %d available, %d required", plural.Count(voters, "voter"), available, voters/2+1).
+			WithHint("repair the voters that `stellar raft peers` shows as silent, stalled or regressed, or remove those first")
 	}
 	return nil
 }

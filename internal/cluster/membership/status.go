@@ -145,10 +145,10 @@ func (n *Member) checkDisk(add AddCheck) {
 	s := n.Store.Stats()
 	_, journal := n.Holder.Status()
 	switch {
+	case s.DiskError != nil: // A write that is being retried also counts as hanging.
+		add(storeCheck, api.Err, fmt.Sprintf("the raft log cannot be written: %v (retrying)", s.DiskError), "free disk space or replace the disk")
 	case s.DiskHung:
 		add(storeCheck, api.Err, fmt.Sprintf("the disk has not answered for %s: Raft is paused on this node; running containers keep their networks", s.DiskBusy.Round(time.Second)))
-	case s.DiskError != nil:
-		add(storeCheck, api.Err, fmt.Sprintf("the raft log cannot be written: %v (retrying)", s.DiskError), "free disk space or replace the disk")
 	case holder.Unwritable(journal):
 		add(storeCheck, api.Err, fmt.Sprintf("no new endpoints: %v (retrying)", journal))
 	default:
