@@ -167,7 +167,7 @@ const maxForeignIfnames = 16
 // explainConflict finds out why an interface name is already in use, and records the cause for the next pass. The name
 // belongs either to another container's endpoint or to a network that Stellar does not provide.
 func (p *pass) explainConflict(ctx context.Context, rec *record, spec netsetup.Spec) error {
-	all, err := endpointsIn(ctx, p.task.ns)
+	all, err := p.task.ns.Endpoints(ctx)
 	chosen := rec.config.Ifname != ""
 	canRenumber := p.c.shared.more > 0 || spec.Ifname != secondaryIfname
 	switch {

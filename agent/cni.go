@@ -188,7 +188,7 @@ func (a *Agent) Verify(ctx context.Context, r Request) error {
 		return err
 	}
 	defer ns.Close()
-	all, err := endpointsIn(ctx, ns)
+	all, err := ns.Endpoints(ctx)
 	if err != nil {
 		return err
 	}

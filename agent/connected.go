@@ -11,35 +11,21 @@ import (
 // agent treats each container in it as if a label requested that Stellar network. The container therefore has two
 // interfaces: one from Docker and one from Stellar.
 
-// connectedLookup is an optional interface of Config.Networks. Without it, no Docker network is connected.
-type connectedLookup interface {
-	// ConnectedNetwork returns the Stellar network to which a Docker network is connected, or "". id may be empty or
-	// outdated. After an error, the agent changes nothing and asks again later.
-	ConnectedNetwork(ctx context.Context, name, id string) (string, error)
-	// Connections maps the names of the connected Docker networks to their Stellar networks. It never blocks.
-	Connections() map[string]string
-}
-
 // seemsConnected reports, without asking dockerd, whether one of a container's Docker networks is connected.
 func (a *Agent) seemsConnected(c *events.Container) bool {
-	lookup, ok := a.cfg.Networks.(connectedLookup)
-	if !ok || c.Docker == nil {
+	if c.Docker == nil {
 		return false
 	}
-	connections := lookup.Connections()
+	connections := a.cfg.Networks.Connections()
 	return slices.ContainsFunc(c.Docker.Networks, func(name string) bool { return connections[name] != "" })
 }
 
 // connectedLink returns the DockerLink for container c in the named Docker network. If that Docker network is connected
 // to a Stellar network, link.Network is the Stellar network's name. Otherwise link.Network is empty.
 func (a *Agent) connectedLink(ctx context.Context, c *events.Container, name string) (link DockerLink, err error) {
-	lookup, ok := a.cfg.Networks.(connectedLookup)
-	if !ok {
-		return link, nil
-	}
 	endpoint := c.Docker.Endpoints[name]
 	link = DockerLink{DockerNetwork: name, Addr: endpoint.Addr, Connected: true}
-	link.Network, err = lookup.ConnectedNetwork(ctx, name, endpoint.NetworkID)
+	link.Network, err = a.cfg.Networks.ConnectedNetwork(ctx, name, endpoint.NetworkID)
 	return link, err
 }
 

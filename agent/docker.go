@@ -20,27 +20,28 @@ import (
 // sourceDocker is the source of an endpoint that was requested by joining a Docker network.
 const sourceDocker = "docker"
 
-// dockerLookup is an optional interface of Network. Without it, the agent recognizes no managed Docker networks.
-type dockerLookup interface {
-	// DockerNetwork returns the Stellar network of a managed Docker network. It returns "" if the Docker network is not
-	// managed.
-	DockerNetwork(ctx context.Context, name string) (string, error)
-}
-
-// managedLookup is an optional interface of Config.Networks.
-type managedLookup interface {
-	// ManagedNetwork is like dockerLookup.DockerNetwork, but answers from saved state, and so needs no bridge.
+// DockerNetworks knows this node's managed and connected Docker networks. The agent asks only about Docker's containers.
+type DockerNetworks interface {
+	// ManagedNetwork is like Network.DockerNetwork, but answers from saved state, and so needs no bridge.
 	ManagedNetwork(name string) (string, error)
+	// ConnectedNetwork returns the Stellar network to which a Docker network is connected, or "". id may be empty or
+	// outdated. After an error, the agent changes nothing and asks again later.
+	ConnectedNetwork(ctx context.Context, name, id string) (string, error)
+	// Connections maps the names of the connected Docker networks to their Stellar networks. It never blocks.
+	Connections() map[string]string
+	// HasDockerNetworks reports whether any Docker network is managed or connected. It never blocks.
+	HasDockerNetworks() bool
+	// DockerNetworkName asks dockerd for the name of the network with the given name or ID, or "" if there is none.
+	DockerNetworkName(ctx context.Context, ref string) (string, error)
 }
 
 // seemsManaged reports, without asking dockerd or the kernel, whether one of a container's Docker networks is managed.
 func (a *Agent) seemsManaged(c *events.Container) bool {
-	lookup, ok := a.cfg.Networks.(managedLookup)
-	if !ok || c.Docker == nil {
+	if c.Docker == nil {
 		return false
 	}
 	return slices.ContainsFunc(c.Docker.Networks, func(name string) bool {
-		network, err := lookup.ManagedNetwork(name)
+		network, err := a.cfg.Networks.ManagedNetwork(name)
 		return err == nil && network != ""
 	})
 }
@@ -60,8 +61,7 @@ type DockerLink struct {
 // dockerLinks returns the container's memberships in managed and connected Docker networks. A container can opt out
 // with stellar.io/network=false.
 func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []DockerLink, err error) {
-	lookup, ok := a.cfg.Network.(dockerLookup)
-	if !ok || c.Docker == nil {
+	if c.Docker == nil {
 		return nil, nil
 	}
 	if own := cmp.Or(labels.OfUser(c, labels.Trust{Prior: true}, labels.Network), c.Annotations[labels.Network]); own == "false" || own == "none" {
@@ -69,7 +69,7 @@ func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []D
 	}
 	for _, name := range c.Docker.Networks {
 		link := DockerLink{DockerNetwork: name}
-		if link.Network, err = lookup.DockerNetwork(ctx, name); err == nil && link.Network == "" {
+		if link.Network, err = a.cfg.Network.DockerNetwork(ctx, name); err == nil && link.Network == "" {
 			link, err = a.connectedLink(ctx, c, name)
 		}
 		if err != nil {
@@ -88,8 +88,7 @@ func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []D
 // After a power cut, containerd still has the records of Docker's containers, but no tasks. The bridges return only when
 // dockerd starts. Until then, a missing bridge does not mean that the container has left the network.
 func (in *inspector) linksWithoutBridge(c *events.Container, links []DockerLink) (missing []DockerLink, err error) {
-	lookup, ok := in.agent.cfg.Networks.(managedLookup)
-	if !ok || c.Docker == nil || stateOf(c.Task) == taskLive {
+	if c.Docker == nil || stateOf(c.Task) == taskLive {
 		return nil, nil
 	}
 	for _, r := range in.c.shared.records {
@@ -99,7 +98,7 @@ func (in *inspector) linksWithoutBridge(c *events.Container, links []DockerLink)
 			continue
 		}
 		for _, name := range c.Docker.Networks {
-			network, err := lookup.ManagedNetwork(name)
+			network, err := in.agent.cfg.Networks.ManagedNetwork(name)
 			if err != nil {
 				return nil, err
 			}
@@ -181,13 +180,6 @@ func (a *Agent) DockerChanged() {
 	a.addEach(func(c *container) bool { return c.shared.docker != nil })
 }
 
-// dockerChecker is an optional interface of Network. Without it, the agent inspects every container on a Docker bridge
-// each time it lists the containers.
-type dockerChecker interface {
-	// See netsetup.Network.DockerAttached.
-	DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool
-}
-
 // dockerUnchanged reports whether the agent may skip the container when it polls for changes in Docker. The agent polls
 // each time it lists all containers, because containerd sends no event when Docker changes a container's names or
 // networks.
@@ -246,9 +238,8 @@ func (a *Agent) queueDisturbed(due map[subject]bool) {
 		}
 	}
 	a.mu.Unlock()
-	checker, ok := a.cfg.Network.(dockerChecker)
 	for _, s := range inOrder(maps.Keys(bridged)) {
-		if e := bridged[s]; !ok || !checker.DockerAttached(e.owner, e.addr, e.pid) {
+		if e := bridged[s]; !a.cfg.Network.DockerAttached(e.owner, e.addr, e.pid) {
 			a.queue.add(s)
 		}
 	}

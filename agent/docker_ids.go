@@ -12,24 +12,15 @@ import (
 // Until a container's first start has finished, Docker 26 saves some of its networks under their IDs. The agent needs the
 // names earlier, because it would otherwise release the container's program before all of its endpoints and its exit apply.
 
-// nameLookup is an optional interface of Config.Networks.
-type nameLookup interface {
-	// HasDockerNetworks reports whether any Docker network is managed or connected. It never blocks.
-	HasDockerNetworks() bool
-	// DockerNetworkName asks dockerd for the name of the network with the given name or ID. It returns "" if there is none.
-	DockerNetworkName(ctx context.Context, ref string) (string, error)
-}
-
 // networkIDs returns the entries of c.Docker.Networks that may be the ID of a managed or connected network.
 func (a *Agent) networkIDs(c *events.Container) (ids []string) {
-	lookup, ok := a.cfg.Networks.(nameLookup)
-	if !ok || c.Docker == nil {
+	if c.Docker == nil {
 		return nil
 	}
 	for _, ref := range c.Docker.Networks {
 		_, started := c.Docker.Endpoints[ref]
 		isHex := strings.Trim(ref, "0123456789abcdef") == ""
-		if !started && isHex && lookup.HasDockerNetworks() {
+		if !started && isHex && a.cfg.Networks.HasDockerNetworks() {
 			ids = append(ids, ref)
 		}
 	}
@@ -38,14 +29,13 @@ func (a *Agent) networkIDs(c *events.Container) (ids []string) {
 
 // resolveNetworkIDs replaces ids, a result of networkIDs, with the networks' names in c.
 func (a *Agent) resolveNetworkIDs(ctx context.Context, c *events.Container, ids []string) error {
-	lookup, ok := a.cfg.Networks.(nameLookup)
-	if !ok || len(ids) == 0 {
+	if len(ids) == 0 {
 		return nil
 	}
 	docker := *c.Docker
 	docker.Networks, docker.Aliases = slices.Clone(docker.Networks), maps.Clone(docker.Aliases)
 	for _, id := range ids {
-		name, err := lookup.DockerNetworkName(ctx, id)
+		name, err := a.cfg.Networks.DockerNetworkName(ctx, id)
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,8 @@ import (
 // again soon, those of namespaces at once. A namespace lives as
 // long as a process or a descriptor is in it, and takes its links along.
 type fakeKernel struct {
+	plainKernel
+
 	mu       sync.Mutex // guards all below
 	procs    map[int]*fakeProc
 	freePIDs []int
@@ -187,7 +190,7 @@ func (k *fakeKernel) OpenPID(pid int, before time.Time) (Process, error) {
 	return &fakeHandle{k: k, p: p, inNS: true, closed: make(chan struct{})}, nil
 }
 
-func (k *fakeKernel) childOfShim(pid int, key events.Key) bool {
+func (k *fakeKernel) ChildOfShim(pid int, key events.Key) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.procs[pid] != nil && k.procs[pid].shim == key
@@ -360,18 +363,23 @@ func (h *fakeHandle) Attach(_ context.Context, s netsetup.Spec) (e netsetup.Endp
 	return l.Endpoint, t, nil
 }
 
-func (h *fakeHandle) Endpoint(context.Context) (netsetup.Endpoint, bool, error) {
+func (h *fakeHandle) Endpoints(context.Context) (all []netsetup.Endpoint, err error) {
 	if err := h.k.failing("endpoint"); err != nil {
-		return netsetup.Endpoint{}, false, err
+		return nil, err
 	}
 	h.k.mu.Lock()
 	defer h.k.mu.Unlock()
 	for _, l := range h.k.links {
 		if l.ns == h.p.ns {
-			return l.Endpoint, true, nil
+			all = append(all, l.Endpoint)
 		}
 	}
-	return netsetup.Endpoint{}, false, nil
+	return all, nil
+}
+
+func (h *fakeHandle) HasEndpoint(ctx context.Context, o ipam.Owner) (bool, error) {
+	all, err := h.Endpoints(ctx)
+	return slices.ContainsFunc(all, func(e netsetup.Endpoint) bool { return e.Owner == o }), err
 }
 
 func (h *fakeHandle) CloseNS() error {

@@ -307,7 +307,7 @@ func (in *inspector) inspectInterface(ctx context.Context, rec *record) (facts, 
 // stores the answer in f.
 func (in *inspector) locateRejectedEndpoint(ctx context.Context, rec *record, f *facts) error {
 	defer in.task.closeNS()
-	all, err := endpointsIn(ctx, in.task.ns)
+	all, err := in.task.ns.Endpoints(ctx)
 	if err != nil {
 		return fmt.Errorf("find endpoint: %w", err)
 	}

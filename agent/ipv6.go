@@ -1,33 +1,14 @@
 package agent
 
 import (
-	"net/netip"
-
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/ipam"
 )
 
-// ipv6Reporter is an optional interface of Network. Without it, no endpoint has IPv6. The Network assigns the IPv6
-// addresses, and the agent only reports them.
-type ipv6Reporter interface {
-	// EndpointIPv6 returns the IPv6 address of the owner's interface. If IPv6 is enabled but the interface has no
-	// address, it returns the reason.
-	EndpointIPv6(o ipam.Owner) (addr netip.Addr, reason string)
-}
-
-// ipv6Adviser is an optional interface of Network, which supplies Endpoint.IPv6Fix.
-type ipv6Adviser interface {
-	EndpointIPv6Fix(o ipam.Owner) string
-}
-
 // describeIPv6 copies the current IPv6 state of the owner's interface into e.
 func (a *Agent) describeIPv6(e *Endpoint, o ipam.Owner) {
-	if n, ok := a.cfg.Network.(ipv6Reporter); ok {
-		e.IPv6Address, e.IPv6Reason = n.EndpointIPv6(o)
-	}
-	if n, ok := a.cfg.Network.(ipv6Adviser); ok {
-		e.IPv6Fix = n.EndpointIPv6Fix(o)
-	}
+	e.IPv6Address, e.IPv6Reason = a.cfg.Network.EndpointIPv6(o)
+	e.IPv6Fix = a.cfg.Network.EndpointIPv6Fix(o)
 }
 
 // IPv6Changed schedules a reconciliation for every container that owns or shares the endpoint identified by o. Call it

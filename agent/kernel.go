@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"time"
 
+	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -25,6 +26,22 @@ type Network interface {
 	// It costs nothing when nothing changes. A port that somebody else has is a
 	// *publish.TakenError, and then nothing of the owner's is published anew.
 	Publish(ctx context.Context, o ipam.Owner, addr netip.Addr, ports []publish.Port) error
+	// IPv6Ports returns those of the ports published at an IPv4 address that IPv6 clients reach.
+	IPv6Ports(addr netip.Addr) []publish.Port
+	// EndpointIPv6 returns the IPv6 address of the owner's interface. If IPv6 is enabled but the interface has no
+	// address, it returns the reason. The Network assigns the IPv6 addresses, and the agent only reports them.
+	EndpointIPv6(o ipam.Owner) (addr netip.Addr, reason string)
+	// EndpointIPv6Fix returns the value of Endpoint.IPv6Fix.
+	EndpointIPv6Fix(o ipam.Owner) string
+	// DockerNetwork returns the Stellar network of a managed Docker network. It returns "" if the Docker network is not
+	// managed.
+	DockerNetwork(ctx context.Context, name string) (string, error)
+	// DockerAttached reports whether an endpoint on a Docker bridge is intact; see netsetup.Network.DockerAttached.
+	DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool
+	// ChildOfShim reports whether the parent of process pid is the container's containerd shim. It recognizes the shim
+	// by the container ID on its command line. The containers of a pod share one shim, which shows only one ID, so the
+	// result can be false even though the process belongs to the container.
+	ChildOfShim(pid int, key events.Key) bool
 }
 
 // Process is the init process of a task and, until CloseNS, its network
@@ -37,34 +54,12 @@ type Process interface {
 	Parked() bool
 	// Attach makes the endpoint in the namespace, or finds it there; s.NS is filled in.
 	Attach(ctx context.Context, s netsetup.Spec) (netsetup.Endpoint, netsetup.Timing, error)
-	// Endpoint is one that leads to the namespace, whoever owns it.
-	Endpoint(ctx context.Context) (netsetup.Endpoint, bool, error)
+	// Endpoints returns all endpoints that lead to the namespace, whoever owns them.
+	Endpoints(ctx context.Context) ([]netsetup.Endpoint, error)
+	// HasEndpoint reports whether the owner's endpoint leads to the namespace. It is cheaper than Endpoints.
+	HasEndpoint(ctx context.Context, o ipam.Owner) (bool, error)
 	CloseNS() error
 	Close() error
-}
-
-// endpointLister is an optional part of a Process.
-type endpointLister interface {
-	// endpoints returns all that lead to the namespace, whoever owns them.
-	endpoints(ctx context.Context) ([]netsetup.Endpoint, error)
-}
-
-// linkChecker is an optional part of a Process.
-type linkChecker interface {
-	// hasEndpoint reports whether the owner's endpoint leads to the namespace. It is cheap.
-	hasEndpoint(ctx context.Context, o ipam.Owner) (bool, error)
-}
-
-// endpointsIn returns the endpoints that lead to the namespace of p.
-func endpointsIn(ctx context.Context, p Process) ([]netsetup.Endpoint, error) {
-	if l, ok := p.(endpointLister); ok {
-		return l.endpoints(ctx)
-	}
-	e, ok, err := p.Endpoint(ctx)
-	if !ok {
-		return nil, err
-	}
-	return []netsetup.Endpoint{e}, err
 }
 
 // Kernel makes the Network of an Agent from the real one.
@@ -98,14 +93,10 @@ func (p process) Attach(ctx context.Context, s netsetup.Spec) (netsetup.Endpoint
 	return p.net.Attach(ctx, s)
 }
 
-func (p process) Endpoint(ctx context.Context) (netsetup.Endpoint, bool, error) {
-	return p.net.EndpointIn(ctx, p.Namespace)
-}
-
-func (p process) endpoints(ctx context.Context) ([]netsetup.Endpoint, error) {
+func (p process) Endpoints(ctx context.Context) ([]netsetup.Endpoint, error) {
 	return p.net.EndpointsIn(ctx, p.Namespace)
 }
 
-func (p process) hasEndpoint(ctx context.Context, o ipam.Owner) (bool, error) {
+func (p process) HasEndpoint(ctx context.Context, o ipam.Owner) (bool, error) {
 	return p.net.LeadsTo(ctx, o, p.Namespace)
 }

@@ -8,13 +8,13 @@ import (
 	"stellar.io/stellar/events"
 )
 
-// slowNames is a NameFilesReporter that calls a function in each mount.
+// slowNames is a NameFiles that calls a function in each mount.
 type slowNames struct {
-	NameFiles // The agent never calls Mount on a reporter.
+	NameFiles // The test never detaches a running container.
 	mount     func() error
 }
 
-func (f slowNames) MountAndReport(context.Context, Named) (ResolvConf, error) {
+func (f slowNames) Mount(context.Context, Named) (ResolvConf, error) {
 	return ResolvConf{State: ResolvConfStellar}, f.mount()
 }
 

@@ -93,7 +93,7 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 	}
 	files := &mountedFiles{n, now.ns}
 	n.PID, n.Exited = now.pid, proc.Exited
-	conf, err := mountAndReport(ctx, m.agent.cfg.NameFiles, n)
+	conf, err := m.agent.cfg.NameFiles.Mount(ctx, n)
 	if conf.State == "" && err != nil {
 		// The mount may have failed only because the runtime is still setting up the root file system. If so, try again
 		// later. The setup may be unfinished if the program has not started and one of these is true:

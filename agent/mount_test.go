@@ -11,10 +11,8 @@ import (
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
-// slowFiles is a NameFilesReporter whose mounts time out in one process.
+// slowFiles is a NameFiles whose mounts time out in one process.
 type slowFiles struct {
-	NameFiles // The agent never calls Mount on a reporter.
-
 	mu        sync.Mutex // guards all below
 	slowPID   int
 	onlyHosts bool // resolv.conf is mounted before the timeout
@@ -22,7 +20,9 @@ type slowFiles struct {
 	complete  map[int]bool // by PID: the last mount has succeeded
 }
 
-func (f *slowFiles) MountAndReport(_ context.Context, n Named) (ResolvConf, error) {
+func (*slowFiles) Withdraw(context.Context, Named, bool) error { return nil }
+
+func (f *slowFiles) Mount(_ context.Context, n Named) (ResolvConf, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls++

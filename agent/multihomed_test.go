@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -15,12 +14,13 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/netsetup"
 )
 
 // threeNetworks are default, front and the internal back. The containerd namespace other may not
 // use back.
 type threeNetworks struct {
+	oneNetwork
+
 	mu      sync.Mutex // guards both
 	removed string
 	gone    netip.Addr
@@ -43,20 +43,6 @@ func (*threeNetworks) Admits(network, namespace string) bool {
 }
 
 func (*threeNetworks) Internal(network string) bool { return network == "back" }
-
-func (h *fakeHandle) endpoints(context.Context) (all []netsetup.Endpoint, err error) {
-	if err := h.k.failing("endpoint"); err != nil {
-		return nil, err
-	}
-	h.k.mu.Lock()
-	defer h.k.mu.Unlock()
-	for _, l := range h.k.links {
-		if l.ns == h.p.ns {
-			all = append(all, l.Endpoint)
-		}
-	}
-	return all, nil
-}
 
 // siblings reports whether two owners are one container's interfaces in different networks.
 func (k *fakeKernel) siblings(x, y ipam.Owner) bool {

@@ -1,9 +1,7 @@
 package agent
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -15,30 +13,15 @@ import (
 // NameFiles gives a process the files that say where names are, /etc/resolv.conf and its line
 // of /etc/hosts; see package resolvconf.
 type NameFiles interface {
-	// Mount is idempotent and blocks for a second at most. done is false while a parked
-	// process is not in its root yet.
-	Mount(ctx context.Context, n Named) (done bool, err error)
-}
-
-// NameFilesReporter is an optional part of NameFiles. The agent prefers it to Mount.
-type NameFilesReporter interface {
-	// MountAndReport is Mount, and says which resolv.conf the process has. It returns the zero
-	// ResolvConf and an error while the process is not in its root yet.
-	MountAndReport(ctx context.Context, n Named) (ResolvConf, error)
-}
-
-// mountAndReport calls MountAndReport, or else derives its result from Mount.
-func mountAndReport(ctx context.Context, files NameFiles, n Named) (ResolvConf, error) {
-	if r, ok := files.(NameFilesReporter); ok {
-		return r.MountAndReport(ctx, n)
-	}
-	switch done, err := files.Mount(ctx, n); {
-	case !done:
-		return ResolvConf{}, cmp.Or(err, errors.New("the process has not switched to the container's root yet"))
-	case err != nil:
-		return ResolvConf{State: ResolvConfFailed, Reason: err.Error()}, err
-	}
-	return ResolvConf{State: ResolvConfStellar}, nil
+	// Mount returns which resolv.conf the process has. It is idempotent and blocks for a second at most. It returns the
+	// zero ResolvConf and an error while a parked process is not in its root yet.
+	Mount(ctx context.Context, n Named) (ResolvConf, error)
+	// Withdraw removes the container's own entry from its hosts file when a running container loses its last endpoint.
+	// If unmount is true, it also restores the container's original resolv.conf. Withdraw is idempotent and blocks for a
+	// few seconds at most.
+	//
+	// Only the fields PID, Exited, Sidecar, Docker and Key of n are set. Key is not set for a sidecar.
+	Withdraw(ctx context.Context, n Named, unmount bool) error
 }
 
 // Named is a process that has its endpoint, and what decides about its files.

@@ -81,15 +81,20 @@ type fakeFiles struct {
 	fail    error
 }
 
-func (f *fakeFiles) Mount(_ context.Context, n Named) (bool, error) {
+func (f *fakeFiles) Mount(_ context.Context, n Named) (ResolvConf, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.outside[n.PID] {
-		return false, errors.New("not yet")
+		return ResolvConf{}, errors.New("not yet")
 	}
 	f.mounted, f.names = append(f.mounted, n.PID), n.Names
-	return true, f.fail
+	if f.fail != nil {
+		return ResolvConf{State: ResolvConfFailed, Reason: f.fail.Error()}, f.fail
+	}
+	return ResolvConf{State: ResolvConfStellar}, nil
 }
+
+func (*fakeFiles) Withdraw(context.Context, Named, bool) error { return nil }
 
 func (f *fakeFiles) has(pid int) bool {
 	f.mu.Lock()

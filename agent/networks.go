@@ -6,10 +6,11 @@ import (
 	"sync"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/ipam"
 )
 
-// Networks says which networks there are. Its methods are quick, and called concurrently.
+// Networks says which networks there are. Its own methods are quick. All methods are called concurrently.
 // Whoever changes what they return, or a network's prefixes or grants, calls Agent.NetworksChanged.
 type Networks interface {
 	// Names are the networks that containers may ask for.
@@ -18,24 +19,15 @@ type Networks interface {
 	Admits(network, namespace string) bool
 	// Gone reports whether an address is of a network that was removed, for certain.
 	Gone(addr netip.Addr) bool
-}
-
-// oneNetwork is that of a node that has no other.
-type oneNetwork struct{}
-
-func (oneNetwork) Names() []string            { return []string{ipam.DefaultNetwork} }
-func (oneNetwork) Admits(string, string) bool { return true }
-func (oneNetwork) Gone(netip.Addr) bool       { return false }
-
-// InternalNetworks is an optional part of Networks. Without it, no network is internal.
-type InternalNetworks interface {
 	// Internal reports whether a network's containers cannot connect to anything outside the cluster.
 	Internal(network string) bool
-}
+	// Fingerprints returns a text for each network that changes with anything that its containers depend on.
+	Fingerprints() map[string]string
+	// PlaceService decides whether a compose container belongs on this node. Any verdict except workload.Placed is
+	// provisional: the agent asks again after the next call of Agent.NetworksChanged.
+	PlaceService(workload.Container) workload.Verdict
 
-func (a *Agent) internal(network string) bool {
-	n, ok := a.cfg.Networks.(InternalNetworks)
-	return ok && n.Internal(network)
+	DockerNetworks
 }
 
 // admit returns why containers of a containerd namespace cannot be in a network, nil if they can.
@@ -57,13 +49,6 @@ func (a *Agent) networkGone(r *record) bool {
 	return r.endpoint != nil && a.cfg.Networks.Gone(r.endpoint.Addr)
 }
 
-// fingerprinter is an optional part of Networks. Without it, each change concerns all networks.
-type fingerprinter interface {
-	// Fingerprints returns a text for each network that changes with anything that its containers
-	// depend on.
-	Fingerprints() map[string]string
-}
-
 // networkVersions tracks when each network has changed last.
 type networkVersions struct {
 	mu           sync.Mutex        // guards all below
@@ -77,10 +62,7 @@ type networkVersions struct {
 func (v *networkVersions) update(networks Networks) (changed func(network string) bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	before, now := v.fingerprints, map[string]string(nil)
-	if f, ok := networks.(fingerprinter); ok {
-		now = f.Fingerprints()
-	}
+	before, now := v.fingerprints, networks.Fingerprints()
 	changed = func(network string) bool { return before == nil || before[network] != now[network] }
 	v.latest++
 	versions := map[string]uint64{}

@@ -14,6 +14,7 @@ import (
 
 // someNetworks are those that a test changes while the agent works.
 type someNetworks struct {
+	oneNetwork
 	names  atomic.Pointer[[]string]
 	denied string // a containerd namespace that may use default alone
 	gone   atomic.Bool

@@ -50,7 +50,7 @@ func (in *inspector) locateEndpoint(ctx context.Context, rec *record, f *facts) 
 		// conflict, and the next pass does the search.
 		return nil
 	}
-	all, err := endpointsIn(ctx, in.task.ns)
+	all, err := in.task.ns.Endpoints(ctx)
 	if err != nil {
 		return fmt.Errorf("find shared endpoint: %w", err)
 	}
@@ -73,8 +73,8 @@ func (in *inspector) ownsNamespace(ctx context.Context, rec *record) (bool, erro
 	if slices.ContainsFunc(in.c.order, func(r *record) bool { return r.alive() && r.nsid == in.task.ns.ID() }) {
 		return true, nil
 	}
-	if p, ok := in.task.ns.(linkChecker); ok && rec.endpoint != nil && rec.nsid == (netsetup.NSID{}) {
-		return p.hasEndpoint(ctx, rec.owner)
+	if rec.endpoint != nil && rec.nsid == (netsetup.NSID{}) {
+		return in.task.ns.HasEndpoint(ctx, rec.owner)
 	}
 	return false, nil
 }

@@ -121,17 +121,11 @@ func (pub *publisher) reservePorts(rec *record, ports []publish.Port) error {
 	return nil
 }
 
-// ipv6Publisher is an optional part of Network. Without it, no port is open to IPv6 clients.
-type ipv6Publisher interface {
-	// IPv6Ports returns those of the ports published at an IPv4 address that IPv6 clients reach.
-	IPv6Ports(addr netip.Addr) []publish.Port
-}
-
 // describeIPv6Ports fills in which ports IPv6 clients reach, and warns of the first one that they
 // should and do not.
 func (rep *reporter) describeIPv6Ports(rec *record, e *Endpoint) {
-	if n, ok := rep.agent.cfg.Network.(ipv6Publisher); ok && len(e.Ports) > 0 {
-		e.IPv6Ports = n.IPv6Ports(rec.endpoint.Addr)
+	if len(e.Ports) > 0 {
+		e.IPv6Ports = rep.agent.cfg.Network.IPv6Ports(rec.endpoint.Addr)
 	}
 	open := map[publish.Port]bool{}
 	for _, p := range e.IPv6Ports {

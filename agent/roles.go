@@ -16,7 +16,7 @@ func (a *Agent) primaryOf(networks []string, usable func(int) bool) int {
 	for i, network := range networks {
 		switch {
 		case !usable(i):
-		case len(networks) == 1 || !a.internal(network):
+		case len(networks) == 1 || !a.cfg.Networks.Internal(network):
 			return i
 		case fallback < 0:
 			fallback = i

@@ -10,17 +10,9 @@ import (
 	"stellar.io/stellar/events"
 )
 
-// shimChecker is an optional interface of Network.
-type shimChecker interface {
-	// childOfShim reports whether the parent of process pid is the container's containerd shim. It recognizes the shim
-	// by the container ID on its command line. The containers of a pod share one shim, which shows only one ID, so the
-	// result can be false even though the process belongs to the container.
-	childOfShim(pid int, key events.Key) bool
-}
+func (kernel) ChildOfShim(pid int, key events.Key) bool { return childOfShim("/proc", pid, key) }
 
-func (kernel) childOfShim(pid int, key events.Key) bool { return childOfShim("/proc", pid, key) }
-
-// childOfShim implements shimChecker by reading procfs. mount is the mount point of procfs.
+// childOfShim implements Network.ChildOfShim by reading procfs. mount is the mount point of procfs.
 //
 // Checking the parent's command line is not enough, because any process can fake it. The parent must also run as root,
 // and in the same PID namespace as that procfs.

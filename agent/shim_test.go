@@ -66,12 +66,8 @@ func TestChildOfRealShim(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			shims, ok := Kernel(nil).(shimChecker)
-			if !ok {
-				t.Fatal("the real Network does not check shims")
-			}
 			for k, want := range map[events.Key]bool{key("web"): true, key("db"): false, {Namespace: "other", ID: "web"}: false} {
-				if got := shims.childOfShim(pid, k); got != want {
+				if got := Kernel(nil).ChildOfShim(pid, k); got != want {
 					t.Errorf("%s: got %t, want %t", k, got, want)
 				}
 			}

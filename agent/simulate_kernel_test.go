@@ -19,6 +19,8 @@ import (
 // soon, those of namespaces at once. A namespace lives as long as a process or a
 // descriptor is in it, and takes its links along.
 type simKernel struct {
+	plainKernel
+
 	w          *world
 	procs      map[int]*simProc
 	freePIDs   []int
@@ -178,7 +180,7 @@ func (n simNet) OpenPID(pid int, before time.Time) (Process, error) {
 	return &simHandle{n: n, p: p, inNS: true}, nil
 }
 
-func (n simNet) childOfShim(pid int, key events.Key) bool {
+func (n simNet) ChildOfShim(pid int, key events.Key) bool {
 	return n.procs[pid] != nil && n.procs[pid].task == key
 }
 
@@ -295,18 +297,6 @@ func (k *simKernel) mac(a netip.Addr) net.HardwareAddr {
 		k.macs[a] = netsetup.MACFor(a)
 	}
 	return k.macs[a]
-}
-
-func (h *simHandle) Endpoint(context.Context) (netsetup.Endpoint, bool, error) {
-	if err := h.n.w.effect(h.n.l, "endpoint"); err != nil {
-		return netsetup.Endpoint{}, false, err
-	}
-	for _, l := range h.n.links {
-		if l.ns == h.p.ns {
-			return l.Endpoint, true, nil
-		}
-	}
-	return netsetup.Endpoint{}, false, nil
 }
 
 func (h *simHandle) CloseNS() error {

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -14,11 +13,9 @@ import (
 
 // simNetworks are three networks, of which back is internal. They share the holder's subnet, so
 // the world remembers which network an owner's lease is for.
-type simNetworks struct{}
+type simNetworks struct{ oneNetwork }
 
 func (simNetworks) Names() []string              { return []string{ipam.DefaultNetwork, "front", "back"} }
-func (simNetworks) Admits(string, string) bool   { return true }
-func (simNetworks) Gone(netip.Addr) bool         { return false }
 func (simNetworks) Internal(network string) bool { return network == "back" }
 
 func (s simLeases) Lookup(o ipam.Owner) (holder.Lease, bool) {
@@ -29,7 +26,7 @@ func (s simLeases) Lookup(o ipam.Owner) (holder.Lease, bool) {
 	return lease, ok
 }
 
-func (h *simHandle) endpoints(context.Context) (all []netsetup.Endpoint, err error) {
+func (h *simHandle) Endpoints(context.Context) (all []netsetup.Endpoint, err error) {
 	if err := h.n.w.effect(h.n.l, "endpoint"); err != nil {
 		return nil, err
 	}
@@ -39,7 +36,7 @@ func (h *simHandle) endpoints(context.Context) (all []netsetup.Endpoint, err err
 	return all, nil
 }
 
-func (h *simHandle) hasEndpoint(_ context.Context, o ipam.Owner) (bool, error) {
+func (h *simHandle) HasEndpoint(_ context.Context, o ipam.Owner) (bool, error) {
 	if err := h.n.w.effect(h.n.l, "endpoint"); err != nil {
 		return false, err
 	}

@@ -30,12 +30,11 @@ type task struct {
 // restarted with the same PID, and the agent missed the events.
 func (t *task) open(before time.Time) error {
 	err := t.openAt(before)
-	shims, ok := t.agent.cfg.Network.(shimChecker)
-	if !ok || !errors.Is(err, netsetup.ErrPIDReused) {
+	if !errors.Is(err, netsetup.ErrPIDReused) {
 		return err
 	}
 	now := t.agent.now() // Read the clock first, so that openAt refuses a process that starts after the shim check.
-	if !shims.childOfShim(t.pid, t.c.Key) {
+	if !t.agent.cfg.Network.ChildOfShim(t.pid, t.c.Key) {
 		return err
 	}
 	t.c.pidSeen = now

@@ -5,16 +5,6 @@ import (
 	"slices"
 )
 
-// nameFilesWithdrawer removes Stellar's settings from resolv.conf and hosts when a running container loses its last
-// endpoint. If Config.NameFiles does not implement this interface, the files stay unchanged.
-type nameFilesWithdrawer interface {
-	// Withdraw removes the container's own entry from its hosts file. If unmount is true, it also restores the
-	// container's original resolv.conf. Withdraw is idempotent and blocks for a few seconds at most.
-	//
-	// Only the fields PID, Exited, Sidecar, Docker and Key of n are set. Key is not set for a sidecar.
-	Withdraw(ctx context.Context, n Named, unmount bool) error
-}
-
 // withdrawal says how a running container's resolv.conf and hosts change when its last endpoint is removed.
 type withdrawal uint8
 
@@ -53,8 +43,8 @@ func (m *mounter) beforeDetach(ctx context.Context, rec *record) {
 // original resolv.conf. It reports whether it tried to change the files. A failure is only logged, because it must not
 // prevent the detach.
 func (m *mounter) withdraw(ctx context.Context, what withdrawal) bool {
-	files, ok := m.agent.cfg.NameFiles.(nameFilesWithdrawer)
-	if !ok || what == withdrawNothing || m.task.pid == 0 {
+	files := m.agent.cfg.NameFiles
+	if files == nil || what == withdrawNothing || m.task.pid == 0 {
 		return false
 	}
 	proc, err := m.agent.cfg.Network.OpenPID(m.task.pid, m.task.since)

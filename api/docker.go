@@ -16,19 +16,6 @@ type DockerNetworkSpec struct {
 	External bool `json:"external,omitempty"`
 }
 
-// DockerNetworkStatus is the answer to a DockerNetworkSpec.
-type DockerNetworkStatus struct {
-	// Obstacle is the reason why Stellar cannot manage the Docker network. It is empty if the network is or will be
-	// managed. Containers in a managed network join the Stellar network automatically. If there is an obstacle, they
-	// need the label stellar.io/network instead.
-	Obstacle string
-	// Outdated means that the caller must remove the existing Docker network with this name, and then repeat the call.
-	Outdated bool
-	// Changed is true if the agent has created the Docker network, or has updated its stored value of Obstacle.
-	Changed bool
-	Subnet  netip.Prefix // the Docker network's subnet, if there is no obstacle
-}
-
 // DockerAction says what a DockerConversion does to its networks.
 type DockerAction string
 

@@ -39,12 +39,11 @@ type Check struct {
 	State CheckState `json:"state"`
 	// Reason says why; on OK it may carry a figure, such as a version.
 	Reason string `json:"reason"`
-	// Problem and Fix are the parts of Reason. The agent sets Problem in each check that is not OK or has a Fix. Older
-	// agents set neither field: see Parts.
+	// Problem and Fix are the parts of Reason. The agent sets Problem in each check that is not OK or has a Fix.
 	Problem string `json:"problem,omitempty"`
 	Fix     string `json:"fix,omitempty"`
 	// Serving means that the component works, and that the warning is about something on which it depends. Only the check
-	// "dns" sets it, and not on an older agent.
+	// "dns" sets it.
 	Serving bool `json:"serving,omitempty"`
 }
 

@@ -12,9 +12,7 @@ func TestCheckParts(t *testing.T) {
 	}{
 		{"with a fix", Check{Reason: misleading}.WithFix("wait"), misleading + "; fix: wait", misleading, "wait"},
 		{"without a fix", Check{Reason: misleading, Problem: misleading}, misleading, misleading, ""},
-		{"older agent, separator", Check{Reason: "full; fix: df"}, "full; fix: df", "full", "df"},
-		{"older agent, command", Check{Reason: "full; type `df`"}, "full; type `df`", "full", "df"},
-		{"older agent, no fix", Check{Reason: "disk: full"}, "disk: full", "disk: full", ""},
+		{"only a reason", Check{Reason: misleading}, misleading, misleading, ""},
 	} {
 		if problem, fix := tt.in.Parts(); tt.in.Reason != tt.reason || problem != tt.problem || fix != tt.fix {
 			t.Errorf("%s: got the reason %q, the problem %q and the fix %q", tt.name, tt.in.Reason, problem, fix)

@@ -51,15 +51,6 @@ func (n *Network) Inhabited(ctx context.Context, owner ipam.Owner) (bool, error)
 	return false, err
 }
 
-// EndpointIn returns the first of EndpointsIn.
-func (n *Network) EndpointIn(ctx context.Context, ns *Namespace) (Endpoint, bool, error) {
-	all, err := n.EndpointsIn(ctx, ns)
-	if len(all) == 0 {
-		return Endpoint{}, false, err
-	}
-	return all[0], true, nil
-}
-
 // EndpointsIn returns the endpoints that lead to the namespace, whoever owns them.
 // It lists the host's links: it is for the rare cases, not for every attach.
 func (n *Network) EndpointsIn(ctx context.Context, ns *Namespace) (all []Endpoint, err error) {

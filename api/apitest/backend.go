@@ -48,6 +48,8 @@ type Backend struct {
 	trace     *api.Trace
 	services  api.ServiceList
 
+	placements map[string]api.Placement // by project
+
 	containers  map[api.ContainerRef]api.Asked
 	names       map[api.ContainerRef]string // what nerdctl calls them
 	attachments map[string]attachment
@@ -69,6 +71,7 @@ func New(now func() time.Time) *Backend {
 		now: now, state: ipam.New(), changed: make(chan struct{}), broken: map[string][]string{}, fail: map[string]error{},
 		leader: NodeID, voters: map[ipam.NodeID]bool{NodeID: true}, lost: map[ipam.NodeID]bool{}, outOfRaft: map[ipam.NodeID]bool{},
 		containers: map[api.ContainerRef]api.Asked{}, names: map[api.ContainerRef]string{}, attachments: map[string]attachment{}, logLevel: "info",
+		placements: map[string]api.Placement{},
 	}
 }
 

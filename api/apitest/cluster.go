@@ -299,7 +299,7 @@ func (b *Backend) RemoveNode(_ context.Context, r api.NodeRemoval) (api.Removal,
 	return b.remove(r)
 }
 
-// CheckRemoval implements server.RemovalChecker.
+// CheckRemoval implements server.NodeAdmin.
 func (b *Backend) CheckRemoval(_ context.Context, r api.NodeRemoval) error {
 	unlock, err := b.begin("CheckRemoval")
 	defer unlock()

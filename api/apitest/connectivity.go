@@ -129,6 +129,11 @@ func (b *Backend) LendEndpoints(ctx context.Context, _ bool, limit time.Duration
 	return nil
 }
 
+// LendForCheck implements server.Connectivity.
+func (b *Backend) LendForCheck(ctx context.Context, _ string, limit time.Duration, send func(api.ConnectivityLoan) error) error {
+	return b.LendEndpoints(ctx, false, limit, send)
+}
+
 // GiveBackEndpoints implements server.Connectivity.
 func (b *Backend) GiveBackEndpoints(context.Context, string) error {
 	unlock, err := b.begin("GiveBackEndpoints")

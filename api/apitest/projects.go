@@ -35,7 +35,7 @@ func upCommand(s api.ProjectSpec) ipam.UpProject {
 	return c
 }
 
-// CheckProjects implements server.ProjectChecker.
+// CheckProjects implements server.Projects.
 func (b *Backend) CheckProjects(_ context.Context, specs []api.ProjectSpec) error {
 	unlock, err := b.begin("CheckProjects")
 	defer unlock()

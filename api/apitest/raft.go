@@ -69,6 +69,11 @@ func (b *Backend) RaftPeers(context.Context) ([]api.RaftPeer, error) {
 	return out, nil
 }
 
+// ReplicaState implements server.RaftStatus. The state in memory is always current.
+func (b *Backend) ReplicaState() (api.ReplicaState, error) {
+	return api.ReplicaCurrent, b.outcome("ReplicaState")
+}
+
 // RaftStats implements server.RaftStatus.
 func (b *Backend) RaftStats(context.Context) (api.RaftStats, error) {
 	unlock, err := b.begin("RaftStats")
@@ -230,28 +235,29 @@ func (b *Backend) SaveSnapshot(_ context.Context, w io.Writer) (api.SnapshotInfo
 
 // RestoreSnapshot implements server.Snapshots: it checks the file and keeps the
 // state.
-func (b *Backend) RestoreSnapshot(_ context.Context, r io.Reader) (api.Restored, error) {
+func (b *Backend) RestoreSnapshot(_ context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
 	unlock, err := b.begin("RestoreSnapshot")
 	defer unlock()
 	if err != nil {
-		return api.Restored{}, err
+		return api.RestoreReport{}, err
 	}
 	info, err := raftstore.SnapshotInspect(r)
 	if err != nil {
-		return api.Restored{}, err
+		return api.RestoreReport{}, err
 	}
 	if _, err := io.Copy(io.Discard, r); err != nil {
-		return api.Restored{}, err
+		return api.RestoreReport{}, err
 	}
 	c, ok := b.state.Cluster()
 	switch {
 	case !ok:
-		return api.Restored{}, ipam.ErrNotInitialized
+		return api.RestoreReport{}, ipam.ErrNotInitialized
 	case c.ID != info.Cluster:
-		return api.Restored{}, ipam.ErrSnapshotCluster
+		return api.RestoreReport{}, ipam.ErrSnapshotCluster
 	}
-	return api.Restored{
+	restored := api.Restored{
 		Snapshot: snapshotInfo(info), Generation: max(c.Generation, info.Generation) + 1,
 		Index: max(b.state.Index(), info.Index) + 1, Backup: "/var/lib/stellar/raft/backups/before-restore",
-	}, nil
+	}
+	return api.RestoreReport{Restored: restored, RestoreOptions: o}, nil
 }

@@ -11,20 +11,11 @@ import (
 // Attach gives a container a network by hand.
 func (c *Client) Attach(ctx context.Context, r api.AttachRequest) (api.Endpoint, error) {
 	m, err := c.endpoints.Attach(ctx, wire.FromAttachRequest(r))
-	if got := m.GetEndpoint().GetNetwork(); err == nil && r.Ref.Network != "" && got != r.Ref.Network {
-		return wire.ToEndpoint(m.GetEndpoint()), tooOld("--network: the container was attached to " + got)
-	}
 	return wire.ToEndpoint(m.GetEndpoint()), c.fail(ctx, err)
 }
 
 // Detach takes one of a container's networks away, or all, and returns what the first of them was.
 func (c *Client) Detach(ctx context.Context, ref api.EndpointRef) (api.Endpoint, error) {
-	if ref.Network != "" {
-		// An older agent ignores the network, and would detach whichever the container is in.
-		if _, err := c.Endpoint(ctx, ref); err != nil {
-			return api.Endpoint{}, err
-		}
-	}
 	m, err := c.endpoints.Detach(ctx, &stellarv1.EndpointsDetachRequest{Ref: wire.FromRef(ref)})
 	return wire.ToEndpoint(m.GetEndpoint()), c.fail(ctx, err)
 }

@@ -50,9 +50,6 @@ func (c *Client) ResetRemoved(ctx context.Context) (bool, error) {
 // ResetNode tells a node to delete its cluster state and restart, even if it was not removed. The node's containers
 // lose their networks. The call fails if the node belongs to a working cluster with several nodes.
 func (c *Client) ResetNode(ctx context.Context) error {
-	m, err := c.backups.Reset(ctx, &stellarv1.BackupsResetRequest{Force: true})
-	if err == nil && !m.GetStarted() {
-		return api.Errorf(api.CodeConflict, "the running agent is too old to be reset").WithHint(hintOldAgent())
-	}
+	_, err := c.backups.Reset(ctx, &stellarv1.BackupsResetRequest{Force: true})
 	return c.fail(ctx, err)
 }

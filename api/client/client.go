@@ -183,12 +183,6 @@ func (c *Client) Events(ctx context.Context, q api.EventQuery, each func(api.Eve
 
 // InitCluster makes a new cluster.
 func (c *Client) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster, error) {
-	if err := c.requireAllowFrom(ctx, s.AllowFrom); err != nil {
-		return api.Cluster{}, err
-	}
-	if err := c.requireIPv6(ctx, s.IPv6 || s.IPv6Prefix.IsValid()); err != nil {
-		return api.Cluster{}, err
-	}
 	req := &stellarv1.ClusterInitRequest{SubnetPrefix: int32(s.SubnetPrefix), AllowFrom: string(s.AllowFrom), Ipv6: s.IPv6}
 	if s.IPv6Prefix.IsValid() {
 		req.Ipv6Prefix = s.IPv6Prefix.String()
@@ -202,9 +196,7 @@ func (c *Client) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluste
 	if err != nil {
 		return api.Cluster{}, c.fail(ctx, err)
 	}
-	cluster := wire.ToCluster(m)
-	cluster.AllowFrom = reportedAllowFrom(cluster.AllowFrom)
-	return cluster, nil
+	return wire.ToCluster(m), nil
 }
 
 // Endpoints lists the endpoints of the node, of one containerd namespace or, if
@@ -217,22 +209,13 @@ func (c *Client) Endpoints(ctx context.Context, namespace string) ([]api.Endpoin
 // AllEndpoints returns the endpoints of every node, and the nodes that did not answer.
 func (c *Client) AllEndpoints(ctx context.Context, namespace string) ([]api.Endpoint, []api.SilentNode, error) {
 	m, err := c.endpoints.List(ctx, &stellarv1.EndpointsListRequest{Namespace: namespace, AllNodes: true})
-	if err == nil && !m.GetAllNodes() {
-		err = api.Errorf(api.CodeInternal, "this node's agent is too old to list the endpoints of other nodes").
-			WithHint(hintOldAgent())
-		return nil, nil, err
-	}
 	return wire.Each(m.GetEndpoints(), wire.ToEndpoint), wire.Each(m.GetSilent(), wire.ToSilent), c.fail(ctx, err)
 }
 
 // Endpoint returns all about one endpoint.
 func (c *Client) Endpoint(ctx context.Context, ref api.EndpointRef) (api.EndpointDetail, error) {
 	m, err := c.endpoints.Inspect(ctx, &stellarv1.EndpointsInspectRequest{Ref: wire.FromRef(ref)})
-	d := wire.ToDetail(m.GetEndpoint())
-	if err == nil && ref.Network != "" && d.Network != ref.Network { // an older agent ignores the network
-		return api.EndpointDetail{}, api.Errorf(api.CodeNotFound, "no endpoint %q in network %q on this node", ref, ref.Network)
-	}
-	return d, c.fail(ctx, err)
+	return wire.ToDetail(m.GetEndpoint()), c.fail(ctx, err)
 }
 
 // RepairEndpoint makes the agent look at one endpoint now.

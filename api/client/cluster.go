@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 
-	"connectrpc.com/connect"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
@@ -59,13 +57,9 @@ func (c *Client) RemoveNode(ctx context.Context, r api.NodeRemoval) (api.Removal
 	return wire.ToRemoval(m.GetRemoval()), c.fail(ctx, err)
 }
 
-// CheckRemoval predicts the refusals of RemoveNode and LeaveCluster; see server.RemovalChecker. It returns nil if the
-// agent is too old for the check.
+// CheckRemoval predicts the refusals of RemoveNode and LeaveCluster; see server.NodeAdmin.
 func (c *Client) CheckRemoval(ctx context.Context, r api.NodeRemoval) error {
 	_, err := c.nodes.CheckRemove(ctx, &stellarv1.NodesCheckRemoveRequest{Removal: wire.FromNodeRemoval(r)})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return nil
-	}
 	return c.fail(ctx, err)
 }
 

@@ -15,9 +15,6 @@ import (
 // of each. It returns when all are accounted for, when ctx ends (its error) or with
 // the error of do.
 func (c *Client) Ping(ctx context.Context, r api.PingRequest, do func(api.PingMessage) error) error {
-	if err := c.requireIPv6(ctx, r.IPv6); err != nil {
-		return err
-	}
 	return receive(ctx, c, c.connectivity.Ping, wire.FromPingRequest(r), func(m *stellarv1.ConnectivityPingResponse) error { return do(wire.ToPingMessage(m)) })
 }
 

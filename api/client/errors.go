@@ -19,10 +19,6 @@ import (
 
 func hintRunning() string { return "is the agent running? " + hint.Status(hint.Agent).Quoted() }
 
-func hintOldAgent() string {
-	return "restart the agent after an upgrade: " + hint.Restart(hint.Agent).Quoted()
-}
-
 // codes reads an RPC code when the error carries no detail of ours: it was not
 // the backend that failed then, but the way to it.
 var codes = map[connect.Code]api.Code{

@@ -4,8 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
@@ -15,9 +13,6 @@ import (
 // server.ExternalServices.
 func (c *Client) AddExternalService(ctx context.Context, s api.ExternalServiceSpec) (api.ExternalServiceChange, error) {
 	m, err := c.services.AddExternal(ctx, wire.FromExternalServiceSpec(s))
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return api.ExternalServiceChange{}, tooOld("external services")
-	}
 	return wire.ToExternalServiceChange(m), c.fail(ctx, err)
 }
 
@@ -25,8 +20,5 @@ func (c *Client) AddExternalService(ctx context.Context, s api.ExternalServiceSp
 // the service.
 func (c *Client) RemoveExternalService(ctx context.Context, name string, dryRun bool) (api.ExternalService, error) {
 	m, err := c.services.RemoveExternal(ctx, &stellarv1.ServicesRemoveExternalRequest{Name: strings.ToValidUTF8(name, "?"), DryRun: dryRun})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return api.ExternalService{}, tooOld("external services")
-	}
 	return wire.ToExternalService(m.GetService()), c.fail(ctx, err)
 }

@@ -10,51 +10,26 @@ import (
 
 // CreateNetwork makes a network.
 func (c *Client) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.NetworkDetail, error) {
-	if err := c.requireAllowFrom(ctx, s.AllowFrom); err != nil {
-		return api.NetworkDetail{}, err
-	}
-	if err := c.requireDiscovery(ctx, s.Discovery); err != nil {
-		return api.NetworkDetail{}, err
-	}
-	if err := c.requireExit(ctx, s.Exit != ""); err != nil {
-		return api.NetworkDetail{}, err
-	}
 	m, err := c.networks.Create(ctx, wire.FromNetworkSpec(s))
-	return toNetworkDetail(m), c.fail(ctx, err)
+	return wire.ToNetworkDetail(m), c.fail(ctx, err)
 }
 
 // Networks lists the networks, and the grants between them.
 func (c *Client) Networks(ctx context.Context) ([]api.Network, []api.NetworkGrant, error) {
 	m, err := c.networks.List(ctx, &stellarv1.NetworksListRequest{})
-	return wire.Each(m.GetNetworks(), toNetwork), wire.Each(m.GetGrants(), wire.ToNetworkGrant), c.fail(ctx, err)
+	return wire.Each(m.GetNetworks(), wire.ToNetwork), wire.Each(m.GetGrants(), wire.ToNetworkGrant), c.fail(ctx, err)
 }
 
 // Network returns all about one.
 func (c *Client) Network(ctx context.Context, name string) (api.NetworkDetail, error) {
 	m, err := c.networks.Inspect(ctx, &stellarv1.NetworksInspectRequest{Name: name})
-	return toNetworkDetail(m), c.fail(ctx, err)
+	return wire.ToNetworkDetail(m), c.fail(ctx, err)
 }
 
 // SetNetwork changes one.
 func (c *Client) SetNetwork(ctx context.Context, n api.NetworkChange) (api.NetworkDetail, error) {
-	if err := c.requireAllowFrom(ctx, n.AllowFrom); err != nil {
-		return api.NetworkDetail{}, err
-	}
-	if err := c.requireDiscovery(ctx, n.Discovery != nil); err != nil {
-		return api.NetworkDetail{}, err
-	}
-	if err := c.requireExit(ctx, n.Exit != nil); err != nil {
-		return api.NetworkDetail{}, err
-	}
 	m, err := c.networks.Set(ctx, wire.FromNetworkChange(n))
-	d := toNetworkDetail(m)
-	if err == nil && n.AddSubnet.IsValid() && len(m.GetNetwork().GetSubnets()) == 0 { // it has ignored the field
-		return d, tooOld("--add-subnet")
-	}
-	if err == nil && n.SubnetPrefix != 0 && d.SubnetPrefix != n.SubnetPrefix {
-		return d, tooOld("--subnet-prefix")
-	}
-	return d, c.fail(ctx, err)
+	return wire.ToNetworkDetail(m), c.fail(ctx, err)
 }
 
 // RemoveNetwork removes one; with force also from the containers in it.
@@ -66,13 +41,13 @@ func (c *Client) RemoveNetwork(ctx context.Context, name string, force bool) err
 // AllowNetwork lets containers of one network open connections to another's, which it returns.
 func (c *Client) AllowNetwork(ctx context.Context, g api.NetworkGrant) (api.NetworkDetail, error) {
 	m, err := c.networks.Allow(ctx, &stellarv1.NetworksAllowRequest{Grant: wire.FromNetworkGrant(g)})
-	return toNetworkDetail(m), c.fail(ctx, err)
+	return wire.ToNetworkDetail(m), c.fail(ctx, err)
 }
 
 // DenyNetwork ends that, open connections too.
 func (c *Client) DenyNetwork(ctx context.Context, g api.NetworkGrant) (api.NetworkDetail, error) {
 	m, err := c.networks.Deny(ctx, &stellarv1.NetworksDenyRequest{Grant: wire.FromNetworkGrant(g)})
-	return toNetworkDetail(m), c.fail(ctx, err)
+	return wire.ToNetworkDetail(m), c.fail(ctx, err)
 }
 
 // NetworksInForce waits until the node follows the state of an index; see server.Networks.

@@ -3,29 +3,19 @@ package client
 import (
 	"context"
 
-	"connectrpc.com/connect"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// PublicPorts lists the forwarded and published ports of all nodes that the internet can reach. If the agent is too old
-// for that, the error's code is api.CodeConflict.
+// PublicPorts lists the forwarded and published ports of all nodes that the internet can reach.
 func (c *Client) PublicPorts(ctx context.Context) (api.PublicView, error) {
 	m, err := c.ports.Public(ctx, &stellarv1.PortsPublicRequest{})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return api.PublicView{}, tooOld("the list of public ports")
-	}
 	return wire.ToPublicView(m.GetView()), c.fail(ctx, err)
 }
 
-// PreviewPortForward describes what a forwarded port would make public. f is the result of AddPortForward's dry run. If
-// the agent is too old for that, the error's code is api.CodeConflict.
+// PreviewPortForward describes what a forwarded port would make public. f is the result of AddPortForward's dry run.
 func (c *Client) PreviewPortForward(ctx context.Context, f api.PortForward) (api.PublicView, error) {
 	m, err := c.ports.Preview(ctx, &stellarv1.PortsPreviewRequest{Port: wire.FromPortForward(f)})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return api.PublicView{}, tooOld("the preview of a port")
-	}
 	return wire.ToPublicView(m.GetView()), c.fail(ctx, err)
 }

@@ -85,15 +85,8 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) (api.SnapshotInf
 }
 
 // RestoreSnapshot sends a snapshot and returns when it is the state of the
-// cluster. An error of r aborts it.
-func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, error) {
-	out, err := c.RestoreSnapshotWith(ctx, r, api.RestoreOptions{})
-	return out.Restored, err
-}
-
-// RestoreSnapshotWith is RestoreSnapshot with options, and lists the objects that differ. An agent
-// that does not know options refuses any with api.CodeInvalid, and lists nothing.
-func (c *Client) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
+// cluster. The report lists the objects that differ. An error of r aborts it.
+func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := c.raft.SnapshotRestore(ctx)

@@ -4,19 +4,13 @@ import (
 	"context"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Services lists the services of a compose project on all nodes. An empty project selects all projects. If the agent is
-// too old to report services, the error's code is api.CodeConflict.
+// Services lists the services of a compose project on all nodes. An empty project selects all projects.
 func (c *Client) Services(ctx context.Context, project string) (api.ServiceList, error) {
 	m, err := c.services.List(ctx, &stellarv1.ServicesListRequest{Project: strings.ToValidUTF8(project, "?")})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return api.ServiceList{}, tooOld("reports of services")
-	}
 	return wire.ToServiceList(m), c.fail(ctx, err)
 }

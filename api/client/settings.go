@@ -15,9 +15,6 @@ func (c *Client) Settings(ctx context.Context) ([]api.Setting, error) {
 
 // ChangeSetting changes one of them and returns all.
 func (c *Client) ChangeSetting(ctx context.Context, s api.Setting) ([]api.Setting, error) {
-	if err := c.requireIPv6(ctx, s.Key == api.SettingIPv6 || s.Key == api.SettingIPv6Prefix); err != nil {
-		return nil, err
-	}
 	return c.settings(ctx, &stellarv1.ClusterSettingsRequest{Change: wire.FromSetting(s)})
 }
 

@@ -10,9 +10,6 @@ import (
 
 // Trace follows a packet there and back.
 func (c *Client) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error) {
-	if err := c.requireIPv6(ctx, s.IPv6); err != nil {
-		return api.Trace{}, err
-	}
 	m, err := c.trace.Path(ctx, &stellarv1.TracePathRequest{From: s.From, To: s.To, Probe: s.Probe, Ipv6: s.IPv6})
 	return wire.ToTrace(m), c.fail(ctx, err)
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"slices"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
@@ -19,7 +18,5 @@ func (c *Client) ProbeTunnels(ctx context.Context, allNodes bool) (api.TunnelRep
 // RoutesTo returns the agent's routes to the subnets of one node.
 func (c *Client) RoutesTo(ctx context.Context, node string) ([]api.Route, error) {
 	m, err := c.routes.List(ctx, &stellarv1.RoutesListRequest{Node: node})
-	list := wire.Each(m.GetRoutes(), wire.ToRoute)
-	// Older agents ignore the filter.
-	return slices.DeleteFunc(list, func(r api.Route) bool { return r.Node != node }), c.fail(ctx, err)
+	return wire.Each(m.GetRoutes(), wire.ToRoute), c.fail(ctx, err)
 }

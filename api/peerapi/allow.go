@@ -141,7 +141,6 @@ var rules = []Rule{
 	nobody(v1.NetworksDownProjectProcedure),
 	nobody(v1.NetworksListPlacementsProcedure),
 	nobody(v1.NetworksChangePlacementProcedure),
-	nobody(v1.NetworksSetDockerNetworkProcedure),
 	nobody(v1.DockerConvertProcedure),
 	nobody(v1.DockerConnectProcedure),
 	nobody(v1.DockerDisconnectProcedure),

@@ -36,6 +36,16 @@ type Backend interface {
 	Tracer
 	Connectivity
 	Debug
+	Backups
+	Projects
+	Placements
+	DockerConverter
+	DockerConnector
+	Ports
+	PublicPorts
+	Services
+	ExternalServices
+	TunnelProber
 }
 
 // Agent is the node as a whole.

@@ -47,10 +47,6 @@ type NodeAdmin interface {
 	// Force: ipam.ErrNodeInUse while endpoints run there. A conflict, with the
 	// arithmetic, when the voters that are left would have no quorum.
 	RemoveNode(ctx context.Context, r api.NodeRemoval) (api.Removal, error)
-}
-
-// RemovalChecker is an optional interface of a backend that predicts the refusals of NodeAdmin.RemoveNode.
-type RemovalChecker interface {
 	// CheckRemoval returns the error with which RemoveNode would refuse, and changes nothing. RemoveNode may still fail
 	// after a nil result.
 	CheckRemoval(ctx context.Context, r api.NodeRemoval) error
@@ -60,6 +56,8 @@ type RemovalChecker interface {
 type RaftStatus interface {
 	RaftPeers(ctx context.Context) ([]api.RaftPeer, error)
 	RaftStats(ctx context.Context) (api.RaftStats, error)
+	// ReplicaState says how current this node's replica is. Unlike RaftStats, it never waits for the leader.
+	ReplicaState() (api.ReplicaState, error)
 	// RaftHash waits until the state is at that index, a conflict when it is past
 	// it; 0 is the present state.
 	RaftHash(ctx context.Context, at uint64) (api.RaftHash, error)
@@ -85,14 +83,8 @@ type Snapshots interface {
 	SaveSnapshot(ctx context.Context, w io.Writer) (api.SnapshotInfo, error)
 	// RestoreSnapshot reads r to its end, checks it on a scratch state and only
 	// then makes it the state of the cluster, in a new generation. The errors of
-	// ipam.Restore, and ipam.ErrSnapshotCluster.
-	RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, error)
-}
-
-// SnapshotRestorer is an optional part of Snapshots, which the server prefers to RestoreSnapshot.
-type SnapshotRestorer interface {
-	// RestoreSnapshotWith is RestoreSnapshot with options, and lists the objects that differ.
-	RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error)
+	// ipam.Restore, and ipam.ErrSnapshotCluster. The report lists the objects that differ.
+	RestoreSnapshot(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error)
 }
 
 // RouteAdmin compares this node's routes with the kernel's.

@@ -12,7 +12,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Backups is an optional interface of a Backend. Only root may call it, and only through the local socket.
+// Backups saves, restores and resets this node. Only root may call it, and only through the local socket.
 type Backups interface {
 	// SaveBackup writes a backup file of this server.
 	SaveBackup(ctx context.Context, w io.Writer) error
@@ -22,13 +22,9 @@ type Backups interface {
 	// ResetRemoved deletes the cluster state of a node that was removed from its cluster, and restarts the node. It
 	// returns false if the node was not removed.
 	ResetRemoved(ctx context.Context) (bool, error)
-}
-
-// Resetter is an optional interface of a Backend that also implements Backups.
-type Resetter interface {
 	// ResetNode deletes the node's cluster state and restarts the node. The node's containers lose their networks.
 	//
-	// Unlike Backups.ResetRemoved, ResetNode also works on a node that is still a cluster member. However, it refuses
+	// Unlike ResetRemoved, ResetNode also works on a node that is still a cluster member. However, it refuses
 	// to reset a member of a working multi-node cluster.
 	ResetNode(ctx context.Context) error
 }
@@ -42,11 +38,7 @@ func (h backupsHandler) authorize(ctx context.Context) (Backups, error) {
 	if p := peerOf(ctx); forwarded || p.uid != 0 && p.uid != os.Geteuid() {
 		return nil, rpc.Error(rpc.NeedsRoot("only root may save or replace this node's keys").WithHint("run it as root"))
 	}
-	b, ok := h.backend.(Backups)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, nil)
-	}
-	return b, nil
+	return h.backend, nil
 }
 
 func (h backupsHandler) Save(ctx context.Context, _ *stellarv1.BackupsSaveRequest, out *connect.ServerStream[stellarv1.BackupsSaveResponse]) error {
@@ -101,8 +93,8 @@ func (h backupsHandler) Reset(ctx context.Context, r *stellarv1.BackupsResetRequ
 		return nil, err
 	}
 	started := true
-	if resetter, ok := b.(Resetter); ok && r.GetForce() {
-		err = resetter.ResetNode(ctx)
+	if r.GetForce() {
+		err = b.ResetNode(ctx)
 	} else {
 		started, err = b.ResetRemoved(ctx)
 	}

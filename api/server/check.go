@@ -20,10 +20,6 @@ type HostChecker interface {
 	// works in every state of the node. A node that cannot be asked is named in the
 	// report.
 	CheckHost(ctx context.Context, allNodes bool) (api.CheckReport, error)
-}
-
-// PortChecker is an optional part of HostChecker.
-type PortChecker interface {
 	// CheckPorts finds the rule of this server's firewall that closes its ports for new nodes.
 	CheckPorts(ctx context.Context) ([]api.CheckFinding, error)
 }
@@ -31,8 +27,8 @@ type PortChecker interface {
 type checkHandler struct{ *Server }
 
 func (h checkHandler) Check(ctx context.Context, m *stellarv1.CheckRequest) (*stellarv1.CheckResponse, error) {
-	if checker, ok := h.backend.(PortChecker); ok && m.GetOnlyPorts() {
-		found, err := checker.CheckPorts(ctx)
+	if m.GetOnlyPorts() {
+		found, err := h.backend.CheckPorts(ctx)
 		return wire.FromCheck(api.CheckReport{Items: found}), rpc.Error(err)
 	}
 	r, err := h.backend.CheckHost(ctx, m.GetAllNodes())

@@ -107,11 +107,11 @@ func TestSnapshotStreams(t *testing.T) {
 	if _, err := c.SaveSnapshot(ctx, failWriter{full}); !errors.Is(err, full) {
 		t.Errorf("a save to a full disk: %v", err)
 	}
-	if _, err := c.RestoreSnapshot(ctx, bytes.NewReader(want)); api.CodeOf(err) != api.CodeInvalid {
+	if _, err := c.RestoreSnapshot(ctx, bytes.NewReader(want), api.RestoreOptions{}); api.CodeOf(err) != api.CodeInvalid {
 		t.Errorf("a restore of something else: %v", err)
 	}
 	b.Fail("RestoreSnapshot", api.Errorf(api.CodeNoLeader, "not the leader"))
-	if _, err := c.RestoreSnapshot(ctx, bytes.NewReader(bytes.Repeat(want, 20))); api.CodeOf(err) != api.CodeNoLeader {
+	if _, err := c.RestoreSnapshot(ctx, bytes.NewReader(bytes.Repeat(want, 20)), api.RestoreOptions{}); api.CodeOf(err) != api.CodeNoLeader {
 		t.Errorf("a restore that is refused before it is read: %v", err)
 	}
 }
@@ -122,10 +122,10 @@ type reader struct {
 	ended chan error
 }
 
-func (r reader) RestoreSnapshot(_ context.Context, in io.Reader) (api.Restored, error) {
+func (r reader) RestoreSnapshot(_ context.Context, in io.Reader, _ api.RestoreOptions) (api.RestoreReport, error) {
 	_, err := io.Copy(io.Discard, in)
 	r.ended <- err
-	return api.Restored{}, err
+	return api.RestoreReport{}, err
 }
 
 // A sender that breaks off never looks like the end of its snapshot.
@@ -140,13 +140,13 @@ func TestRestoreThatBreaksOff(t *testing.T) {
 	defer c.Close()
 	broken := errors.New("broken disk")
 	half := bytes.NewReader(make([]byte, 300_000))
-	if _, err := c.RestoreSnapshot(t.Context(), io.MultiReader(half, iotest.ErrReader(broken))); !errors.Is(err, broken) {
+	if _, err := c.RestoreSnapshot(t.Context(), io.MultiReader(half, iotest.ErrReader(broken)), api.RestoreOptions{}); !errors.Is(err, broken) {
 		t.Errorf("the sender: %v", err)
 	}
 	if err := <-b.ended; err == nil {
 		t.Error("the agent took a part for the whole")
 	}
-	if _, err := c.RestoreSnapshot(t.Context(), bytes.NewReader(make([]byte, 300_000))); err != nil {
+	if _, err := c.RestoreSnapshot(t.Context(), bytes.NewReader(make([]byte, 300_000)), api.RestoreOptions{}); err != nil {
 		t.Errorf("the sender of a whole one: %v", err)
 	}
 	if err := <-b.ended; err != nil {
@@ -219,10 +219,13 @@ func TestRelay(t *testing.T) {
 			_, err := node.CreateToken(ctx, api.TokenSpec{Role: "server", TTL: time.Hour})
 			return err
 		},
-		"see the tokens":       func() error { _, err := node.Tokens(ctx); return err },
-		"make itself a voter":  func() error { _, err := node.PromotePeer(ctx, api.RaftChange{Node: "gamma"}); return err },
-		"save the state":       func() error { _, err := node.SaveSnapshot(ctx, io.Discard); return err },
-		"restore another":      func() error { _, err := node.RestoreSnapshot(ctx, strings.NewReader("x")); return err },
+		"see the tokens":      func() error { _, err := node.Tokens(ctx); return err },
+		"make itself a voter": func() error { _, err := node.PromotePeer(ctx, api.RaftChange{Node: "gamma"}); return err },
+		"save the state":      func() error { _, err := node.SaveSnapshot(ctx, io.Discard); return err },
+		"restore another": func() error {
+			_, err := node.RestoreSnapshot(ctx, strings.NewReader("x"), api.RestoreOptions{})
+			return err
+		},
 		"server: init another": func() error { _, err := server.InitCluster(ctx, api.ClusterSpec{}); return err },
 		"server: make another join": func() error {
 			_, err := server.JoinCluster(ctx, api.JoinSpec{Address: "h:1", Token: "t"})

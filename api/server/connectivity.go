@@ -29,16 +29,12 @@ type Connectivity interface {
 	// LendEndpoints calls send once, holds what it has made until ctx ends, GiveBack or
 	// the time is over, and takes it back before it returns.
 	LendEndpoints(ctx context.Context, own bool, limit time.Duration, send func(api.ConnectivityLoan) error) error
+	// LendForCheck is LendEndpoints for one temporary endpoint in the default network, and one in network.
+	LendForCheck(ctx context.Context, network string, limit time.Duration, send func(api.ConnectivityLoan) error) error
 	// GiveBackEndpoints returns when nothing is left of the loan; there need not be one.
 	GiveBackEndpoints(ctx context.Context, loan string) error
 	// ProbePaths calls send, from one goroutine, once for each.
 	ProbePaths(ctx context.Context, probes []api.ConnectivityProbe, send func(api.ConnectivityProbed) error) error
-}
-
-// CheckLender is an optional part of Connectivity.
-type CheckLender interface {
-	// LendForCheck is LendEndpoints for one temporary endpoint in the default network, and one in network.
-	LendForCheck(ctx context.Context, network string, limit time.Duration, send func(api.ConnectivityLoan) error) error
 }
 
 // maxCheckLoan bounds the loans of a check, for which any member may ask.
@@ -93,9 +89,9 @@ func (h connectivityHandler) Lend(ctx context.Context, m *stellarv1.Connectivity
 		return rpc.Error(err)
 	}
 	send := func(l api.ConnectivityLoan) error { return out.Send(wire.FromConnectivityLoan(l)) }
-	if lender, ok := h.backend.(CheckLender); ok && m.GetNetwork() != "" {
+	if m.GetNetwork() != "" {
 		return streaming(ctx, out, func(ctx context.Context) error {
-			return lender.LendForCheck(ctx, m.GetNetwork(), min(limit, maxCheckLoan), send)
+			return h.backend.LendForCheck(ctx, m.GetNetwork(), min(limit, maxCheckLoan), send)
 		})
 	}
 	if c, forwarded := Forwarded(ctx); forwarded && peerapi.CheckOwn(c, stellarv1connect.ConnectivityLendProcedure, "") != nil {

@@ -2,9 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
-
-	"connectrpc.com/connect"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
@@ -12,7 +9,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// DockerConnector is an optional interface of Networks. It connects this node's Docker networks to Stellar networks
+// DockerConnector connects this node's Docker networks to Stellar networks
 // without changing anything in Docker. All its methods are idempotent.
 type DockerConnector interface {
 	// ConnectDocker connects the requested networks, and waits until their running containers are attached. Either all
@@ -28,14 +25,8 @@ type DockerConnector interface {
 	ListDocker(ctx context.Context, hostNetworkID string) ([]api.DockerNetwork, error)
 }
 
-var errNoConnector = errors.New("this agent does not connect Docker's networks")
-
 func (h dockerHandler) Connect(ctx context.Context, m *stellarv1.DockerConnectRequest) (*stellarv1.DockerConnectResponse, error) {
-	d, ok := h.backend.(DockerConnector)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, errNoConnector)
-	}
-	result, err := d.ConnectDocker(ctx, wire.ToDockerConnection(m))
+	result, err := h.backend.ConnectDocker(ctx, wire.ToDockerConnection(m))
 	if names := changedDockerNetworks(result); len(names) > 0 && !m.GetDryRun() {
 		h.audit(ctx, "Docker networks connected on request", "networks", names)
 	}
@@ -43,11 +34,7 @@ func (h dockerHandler) Connect(ctx context.Context, m *stellarv1.DockerConnectRe
 }
 
 func (h dockerHandler) Disconnect(ctx context.Context, m *stellarv1.DockerDisconnectRequest) (*stellarv1.DockerConnectResponse, error) {
-	d, ok := h.backend.(DockerConnector)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, errNoConnector)
-	}
-	result, err := d.DisconnectDocker(ctx, wire.ToDockerDisconnection(m))
+	result, err := h.backend.DisconnectDocker(ctx, wire.ToDockerDisconnection(m))
 	if names := changedDockerNetworks(result); len(names) > 0 && !m.GetDryRun() {
 		h.audit(ctx, "Docker networks disconnected on request", "networks", names)
 	}
@@ -64,10 +51,6 @@ func changedDockerNetworks(result api.DockerConnectionResult) (names []string) {
 }
 
 func (h dockerHandler) List(ctx context.Context, m *stellarv1.DockerListRequest) (*stellarv1.DockerListResponse, error) {
-	d, ok := h.backend.(DockerConnector)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, errNoConnector)
-	}
-	list, err := d.ListDocker(ctx, m.GetHostNetworkId())
+	list, err := h.backend.ListDocker(ctx, m.GetHostNetworkId())
 	return &stellarv1.DockerListResponse{Networks: wire.Each(list, wire.FromDockerNetwork)}, rpc.Error(err)
 }

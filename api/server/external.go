@@ -2,9 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
-
-	"connectrpc.com/connect"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
@@ -12,8 +9,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// ExternalServices is an optional interface that a Backend implements to add and remove its node's external services.
-// Services lists them.
+// ExternalServices adds and removes this node's external services. Services lists them.
 type ExternalServices interface {
 	// AddExternalService adds a service, or replaces the settings of this node's service with that name. It returns when
 	// the service has its endpoint. After an error, the former settings are in force.
@@ -23,19 +19,8 @@ type ExternalServices interface {
 	RemoveExternalService(ctx context.Context, name string, dryRun bool) (api.ExternalService, error)
 }
 
-func (h servicesHandler) externalServices() (ExternalServices, error) {
-	if s, ok := h.backend.(ExternalServices); ok {
-		return s, nil
-	}
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent has no external services"))
-}
-
 func (h servicesHandler) AddExternal(ctx context.Context, m *stellarv1.ServicesAddExternalRequest) (*stellarv1.ServicesAddExternalResponse, error) {
-	services, err := h.externalServices()
-	if err != nil {
-		return nil, err
-	}
-	change, err := services.AddExternalService(ctx, wire.ToExternalServiceSpec(m))
+	change, err := h.backend.AddExternalService(ctx, wire.ToExternalServiceSpec(m))
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
@@ -46,11 +31,7 @@ func (h servicesHandler) AddExternal(ctx context.Context, m *stellarv1.ServicesA
 }
 
 func (h servicesHandler) RemoveExternal(ctx context.Context, m *stellarv1.ServicesRemoveExternalRequest) (*stellarv1.ServicesRemoveExternalResponse, error) {
-	services, err := h.externalServices()
-	if err != nil {
-		return nil, err
-	}
-	removed, err := services.RemoveExternalService(ctx, m.GetName(), m.GetDryRun())
+	removed, err := h.backend.RemoveExternalService(ctx, m.GetName(), m.GetDryRun())
 	if err != nil {
 		return nil, rpc.Error(err)
 	}

@@ -3,10 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
-
-	"connectrpc.com/connect"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
@@ -84,17 +81,13 @@ func (h nodesHandler) Remove(ctx context.Context, m *stellarv1.NodesRemoveReques
 }
 
 func (h nodesHandler) CheckRemove(ctx context.Context, m *stellarv1.NodesCheckRemoveRequest) (*stellarv1.NodesCheckRemoveResponse, error) {
-	checker, ok := h.backend.(RemovalChecker)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not check removals"))
-	}
 	r := wire.ToNodeRemoval(m.GetRemoval())
 	n, err := h.resolve(ctx, r.Node)
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
 	r.Node = n.ID
-	return &stellarv1.NodesCheckRemoveResponse{}, rpc.Error(checker.CheckRemoval(ctx, r))
+	return &stellarv1.NodesCheckRemoveResponse{}, rpc.Error(h.backend.CheckRemoval(ctx, r))
 }
 
 // checkOwn refuses another node that may ask this for itself only; it lets the

@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Ports is an optional interface of a Backend. A Backend without it lists no forwarded ports, and refuses to add any.
+// Ports manages the forwarded ports of the cluster.
 type Ports interface {
 	// AddPortForward adds a forward and waits until the port answers. If the port does not answer within a few seconds,
 	// the forward is returned with its Problem field set. The call fails with api.CodeConflict if the port is taken or
@@ -27,19 +27,8 @@ type Ports interface {
 
 type portsHandler struct{ *Server }
 
-func (h portsHandler) ports() (Ports, error) {
-	if p, ok := h.backend.(Ports); ok {
-		return p, nil
-	}
-	return nil, rpc.Error(api.Errorf(api.CodeConflict, "this agent cannot forward ports"))
-}
-
 func (h portsHandler) Add(ctx context.Context, m *stellarv1.PortsAddRequest) (*stellarv1.PortsAddResponse, error) {
-	p, err := h.ports()
-	if err != nil {
-		return nil, err
-	}
-	f, err := p.AddPortForward(ctx, wire.ToPortForwardSpec(m))
+	f, err := h.backend.AddPortForward(ctx, wire.ToPortForwardSpec(m))
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
@@ -51,20 +40,12 @@ func (h portsHandler) Add(ctx context.Context, m *stellarv1.PortsAddRequest) (*s
 }
 
 func (h portsHandler) List(ctx context.Context, m *stellarv1.PortsListRequest) (*stellarv1.PortsListResponse, error) {
-	p, ok := h.backend.(Ports)
-	if !ok {
-		return &stellarv1.PortsListResponse{}, nil
-	}
-	all, err := p.PortForwards(ctx, wire.ToPortForwardQuery(m))
+	all, err := h.backend.PortForwards(ctx, wire.ToPortForwardQuery(m))
 	return &stellarv1.PortsListResponse{Ports: wire.Each(all, wire.FromPortForward)}, rpc.Error(err)
 }
 
 func (h portsHandler) Remove(ctx context.Context, m *stellarv1.PortsRemoveRequest) (*stellarv1.PortsRemoveResponse, error) {
-	p, err := h.ports()
-	if err != nil {
-		return nil, err
-	}
-	f, err := p.RemovePortForward(ctx, m.GetNode(), m.GetPort())
+	f, err := h.backend.RemovePortForward(ctx, m.GetNode(), m.GetPort())
 	if err != nil {
 		return nil, rpc.Error(err)
 	}

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"sync"
 
 	"connectrpc.com/connect"
@@ -13,7 +12,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Projects is an optional interface of Networks that manages the networks of compose projects on this node.
+// Projects manages the networks of compose projects on this node.
 type Projects interface {
 	// UpProject atomically creates the project's networks or adds this node to them, and returns when containers can
 	// attach. It is idempotent, and needs a leader only if something has to change. It fails with api.CodeConflict if
@@ -23,20 +22,12 @@ type Projects interface {
 	// It skips networks in which the node still has containers. A network is deleted when its last node leaves. An
 	// unknown project is not an error.
 	DownProject(ctx context.Context, name string, networks ...string) (api.ProjectDown, error)
-}
-
-func (h networksHandler) projects() (Projects, error) {
-	if p, ok := h.backend.(Projects); ok {
-		return p, nil
-	}
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not support compose project networks"))
+	// CheckProjects returns the error with which UpProject would refuse one of the specs, if it were called for each
+	// spec in turn. It changes nothing and needs no leader. UpProject may still fail after a nil result.
+	CheckProjects(ctx context.Context, specs []api.ProjectSpec) error
 }
 
 func (h networksHandler) UpProject(ctx context.Context, m *stellarv1.NetworksUpProjectRequest) (*stellarv1.NetworksUpProjectResponse, error) {
-	p, err := h.projects()
-	if err != nil {
-		return nil, err
-	}
 	s := wire.ToProjectSpec(m)
 	for i, n := range s.Networks {
 		if given := m.GetNetworks()[i]; n.Subnet.IsValid() != (given.GetSubnet() != "") || n.Gateway.IsValid() != (given.GetGateway() != "") ||
@@ -44,41 +35,26 @@ func (h networksHandler) UpProject(ctx context.Context, m *stellarv1.NetworksUpP
 			return nil, rpc.Error(api.Errorf(api.CodeInvalid, "network %s: malformed subnet, gateway or ip_range", quoted(n.Name)))
 		}
 	}
-	up, err := p.UpProject(ctx, s)
+	up, err := h.backend.UpProject(ctx, s)
 	if err == nil && len(up.Added) > 0 {
 		h.audit(ctx, "project networks added on request", "project", s.Name, "networks", up.Added)
 	}
 	return &stellarv1.NetworksUpProjectResponse{Added: up.Added, Notices: up.Notices}, rpc.Error(err)
 }
 
-// ProjectChecker is an optional interface of Networks that predicts the refusals of Projects.UpProject.
-type ProjectChecker interface {
-	// CheckProjects returns the error with which UpProject would refuse one of the specs, if it were called for each
-	// spec in turn. It changes nothing and needs no leader. UpProject may still fail after a nil result.
-	CheckProjects(ctx context.Context, specs []api.ProjectSpec) error
-}
-
 func (h networksHandler) CheckProjects(ctx context.Context, m *stellarv1.NetworksCheckProjectsRequest) (*stellarv1.NetworksCheckProjectsResponse, error) {
-	p, ok := h.backend.(ProjectChecker)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not check compose projects"))
-	}
-	return &stellarv1.NetworksCheckProjectsResponse{}, rpc.Error(p.CheckProjects(ctx, wire.Each(m.GetProjects(), wire.ToProjectSpec)))
+	return &stellarv1.NetworksCheckProjectsResponse{}, rpc.Error(h.backend.CheckProjects(ctx, wire.Each(m.GetProjects(), wire.ToProjectSpec)))
 }
 
 func (h networksHandler) DownProject(ctx context.Context, m *stellarv1.NetworksDownProjectRequest) (*stellarv1.NetworksDownProjectResponse, error) {
-	p, err := h.projects()
-	if err != nil {
-		return nil, err
-	}
-	down, err := p.DownProject(ctx, m.GetName(), m.GetNetworks()...)
+	down, err := h.backend.DownProject(ctx, m.GetName(), m.GetNetworks()...)
 	if err == nil && len(down.Left) > 0 {
 		h.audit(ctx, "project networks left on request", "project", m.GetName(), "networks", down.Left)
 	}
 	return &stellarv1.NetworksDownProjectResponse{Left: down.Left, Kept: down.Kept}, rpc.Error(err)
 }
 
-// Placements is an optional interface of Networks that records which compose services are assigned to each node.
+// Placements records which compose services are assigned to each node.
 type Placements interface {
 	// Placements returns the placements of all nodes, sorted by project and node. It needs no leader.
 	Placements(ctx context.Context) ([]api.Placement, error)
@@ -88,42 +64,16 @@ type Placements interface {
 	ChangePlacement(ctx context.Context, c api.PlacementChange) error
 }
 
-var errNoPlacements = errors.New("this agent does not record the services of compose projects")
-
 func (h networksHandler) ListPlacements(ctx context.Context, _ *stellarv1.NetworksListPlacementsRequest) (*stellarv1.NetworksListPlacementsResponse, error) {
-	p, ok := h.backend.(Placements)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, errNoPlacements)
-	}
-	list, err := p.Placements(ctx)
+	list, err := h.backend.Placements(ctx)
 	return &stellarv1.NetworksListPlacementsResponse{Placements: wire.Each(list, wire.FromPlacement)}, rpc.Error(err)
 }
 
 func (h networksHandler) ChangePlacement(ctx context.Context, m *stellarv1.NetworksChangePlacementRequest) (*stellarv1.NetworksChangePlacementResponse, error) {
-	p, ok := h.backend.(Placements)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, errNoPlacements)
-	}
-	return &stellarv1.NetworksChangePlacementResponse{}, rpc.Error(p.ChangePlacement(ctx, wire.ToPlacementChange(m)))
+	return &stellarv1.NetworksChangePlacementResponse{}, rpc.Error(h.backend.ChangePlacement(ctx, wire.ToPlacementChange(m)))
 }
 
-// DockerNetworks is an optional interface of Networks that maintains this node's managed Docker networks.
-type DockerNetworks interface {
-	// SetDockerNetwork makes the node maintain a managed Docker network for as long as the node has a subnet in the
-	// Stellar network. It is idempotent, and needs no leader.
-	SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error)
-}
-
-func (h networksHandler) SetDockerNetwork(ctx context.Context, m *stellarv1.NetworksSetDockerNetworkRequest) (*stellarv1.NetworksSetDockerNetworkResponse, error) {
-	d, ok := h.backend.(DockerNetworks)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent keeps no networks of Docker"))
-	}
-	status, err := d.SetDockerNetwork(ctx, wire.ToDockerNetworkSpec(m))
-	return wire.FromDockerNetworkStatus(status), rpc.Error(err)
-}
-
-// DockerConverter is an optional interface of Networks. It converts ordinary Docker networks on this node to managed
+// DockerConverter converts ordinary Docker networks on this node to managed
 // networks, and back. It also moves the containers to the converted networks.
 type DockerConverter interface {
 	// ConvertDocker returns when the conversion is complete, and calls progress for each step on the caller's goroutine.
@@ -135,13 +85,9 @@ type DockerConverter interface {
 type dockerHandler networksHandler
 
 func (h dockerHandler) Convert(ctx context.Context, m *stellarv1.DockerConvertRequest, out *connect.ServerStream[stellarv1.DockerConvertResponse]) error {
-	d, ok := h.backend.(DockerConverter)
-	if !ok {
-		return connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not convert Docker's networks"))
-	}
 	audit := sync.OnceFunc(func() { h.audit(ctx, "conversion of Docker's networks requested", "action", quoted(m.GetAction())) })
 	return streaming(ctx, out, func(ctx context.Context) error {
-		result, err := d.ConvertDocker(ctx, wire.ToDockerConversion(m), func(step string) {
+		result, err := h.backend.ConvertDocker(ctx, wire.ToDockerConversion(m), func(step string) {
 			audit()
 			_ = out.Send(&stellarv1.DockerConvertResponse{Progress: step}) // The conversion continues without its caller.
 		})

@@ -2,9 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
-
-	"connectrpc.com/connect"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
@@ -12,7 +9,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// PublicPorts is an optional interface that a Backend implements to report what the internet can reach.
+// PublicPorts reports what the internet can reach.
 //
 // A request from a user covers all nodes. A request from another node covers only this node. Both calls succeed without
 // a Raft leader, and report a node that does not answer in api.PublicView.Gaps.
@@ -25,27 +22,12 @@ type PublicPorts interface {
 	PreviewPortForward(ctx context.Context, f api.PortForward) (api.PublicView, error)
 }
 
-func (h portsHandler) publicPorts() (PublicPorts, error) {
-	if p, ok := h.backend.(PublicPorts); ok {
-		return p, nil
-	}
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not report public ports"))
-}
-
 func (h portsHandler) Public(ctx context.Context, _ *stellarv1.PortsPublicRequest) (*stellarv1.PortsPublicResponse, error) {
-	p, err := h.publicPorts()
-	if err != nil {
-		return nil, err
-	}
-	view, err := p.PublicPorts(ctx)
+	view, err := h.backend.PublicPorts(ctx)
 	return &stellarv1.PortsPublicResponse{View: wire.FromPublicView(view)}, rpc.Error(err)
 }
 
 func (h portsHandler) Preview(ctx context.Context, m *stellarv1.PortsPreviewRequest) (*stellarv1.PortsPreviewResponse, error) {
-	p, err := h.publicPorts()
-	if err != nil {
-		return nil, err
-	}
-	view, err := p.PreviewPortForward(ctx, wire.ToPortForward(m.GetPort()))
+	view, err := h.backend.PreviewPortForward(ctx, wire.ToPortForward(m.GetPort()))
 	return &stellarv1.PortsPreviewResponse{View: wire.FromPublicView(view)}, rpc.Error(err)
 }

@@ -24,14 +24,9 @@ func (h raftHandler) Peers(ctx context.Context, _ *stellarv1.RaftPeersRequest) (
 	return &stellarv1.RaftPeersResponse{Peers: wire.Each(all, wire.FromPeer)}, rpc.Error(err)
 }
 
-// replicaReporter is an optional interface of a Backend. Unlike RaftStats, ReplicaState never waits for the leader.
-type replicaReporter interface {
-	ReplicaState() (api.ReplicaState, error)
-}
-
 func (h raftHandler) Stats(ctx context.Context, m *stellarv1.RaftStatsRequest) (*stellarv1.RaftStatsResponse, error) {
-	if reporter, ok := h.backend.(replicaReporter); ok && m.GetReplicaOnly() {
-		state, err := reporter.ReplicaState()
+	if m.GetReplicaOnly() {
+		state, err := h.backend.ReplicaState()
 		return &stellarv1.RaftStatsResponse{Replica: string(state)}, rpc.Error(err)
 	}
 	s, err := h.backend.RaftStats(ctx)
@@ -149,7 +144,7 @@ func (h raftHandler) SnapshotRestore(ctx context.Context, in *connect.ClientStre
 		}
 		return nil, api.Errorf(api.CodeInvalid, "the snapshot was not sent whole: %d bytes have come", size)
 	})
-	out, err := h.restore(ctx, r, api.RestoreOptions{DryRun: o.GetDryRun(), Exact: o.GetExact()})
+	out, err := h.backend.RestoreSnapshot(ctx, r, api.RestoreOptions{DryRun: o.GetDryRun(), Exact: o.GetExact()})
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
@@ -157,15 +152,4 @@ func (h raftHandler) SnapshotRestore(ctx context.Context, in *connect.ClientStre
 		h.audit(ctx, "snapshot restored on request", "index", out.Snapshot.Index, "generation", out.Generation, "exact", o.GetExact())
 	}
 	return wire.FromRestored(out), nil
-}
-
-func (h raftHandler) restore(ctx context.Context, r io.Reader, o api.RestoreOptions) (out api.RestoreReport, err error) {
-	if b, ok := h.backend.(SnapshotRestorer); ok {
-		return b.RestoreSnapshotWith(ctx, r, o)
-	}
-	if o != (api.RestoreOptions{}) {
-		return out, api.Errorf(api.CodeInvalid, "this agent does not support restore options")
-	}
-	out.Restored, err = h.backend.RestoreSnapshot(ctx, r)
-	return out, err
 }

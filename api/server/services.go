@@ -2,9 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
-
-	"connectrpc.com/connect"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
@@ -12,7 +9,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Services is an optional interface that a Backend implements to report the state of compose services.
+// Services reports the state of compose services.
 type Services interface {
 	// Services lists the services of a project. An empty project selects all projects.
 	//
@@ -24,10 +21,6 @@ type Services interface {
 type servicesHandler struct{ *Server }
 
 func (h servicesHandler) List(ctx context.Context, m *stellarv1.ServicesListRequest) (*stellarv1.ServicesListResponse, error) {
-	s, ok := h.backend.(Services)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not report services"))
-	}
-	list, err := s.Services(ctx, m.GetProject())
+	list, err := h.backend.Services(ctx, m.GetProject())
 	return wire.FromServiceList(list), rpc.Error(err)
 }

@@ -48,10 +48,6 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if replace != "" && t.Replaces == "" {
-			return api.Errorf(api.CodeInternal, "the agent is too old for --replace and created an ordinary token").
-				WithHint("upgrade the agent, and revoke the token: stellar cluster token revoke " + t.ID)
-		}
 		if replace != "" {
 			warnOfClients(ctx, cl, stderr, replace, "will be cut off if a new or reset machine replaces that node")
 		}

@@ -65,3 +65,9 @@ func (f extrasFake) RaftStats(ctx context.Context) (api.RaftStats, error) {
 	stats.Replica = f.extras.replica
 	return stats, err
 }
+
+func (f extrasFake) ReplicaState() (api.ReplicaState, error) {
+	f.extras.mu.Lock()
+	defer f.extras.mu.Unlock()
+	return f.extras.replica, nil
+}

@@ -62,15 +62,10 @@ func (c *snapshotRestore) run(ctx context.Context, cl *client.Client, args []str
 		if _, err := snapshot.Seek(0, io.SeekStart); err != nil {
 			return api.RestoreReport{}, fmt.Errorf("restore snapshot: %w", err)
 		}
-		return cl.RestoreSnapshotWith(ctx, snapshot, o)
+		return cl.RestoreSnapshot(ctx, snapshot, o)
 	}
 	preview, err := restore(api.RestoreOptions{DryRun: true, Exact: c.Exact})
-	switch old := optionsUnknown(err); {
-	case old && (c.DryRun || c.Exact):
-		return api.Errorf(api.CodeInvalid, "this node or the leader is too old for --dry-run and --exact").WithHint("upgrade both: `stellar node ls` shows the versions")
-	case old:
-		fmt.Fprintln(stderr, "warning: this node or the leader is too old to list what changes; clients that were added after the snapshot are cut off")
-	case err != nil:
+	if err != nil {
 		return err
 	}
 	warnOfCutOff(stderr, preview)
@@ -89,12 +84,6 @@ func (c *snapshotRestore) run(ctx context.Context, cl *client.Client, args []str
 		return err
 	}
 	return c.print(stdout, stderr, got)
-}
-
-// optionsUnknown reports whether err comes from an older agent that does not support restore options. Such an agent
-// mistakes the options for an empty snapshot.
-func optionsUnknown(err error) bool {
-	return api.CodeOf(err) == api.CodeInvalid && strings.Contains(err.Error(), "the snapshot was not sent whole: 0 bytes")
 }
 
 // warnOfCutOff prints a warning that lists the WireGuard clients that will lose access. A client loses access if the

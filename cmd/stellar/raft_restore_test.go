@@ -14,8 +14,8 @@ import (
 // restore also widens a network's sources.
 type restoring struct{ *apitest.Backend }
 
-func (b restoring) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
-	done, err := b.RestoreSnapshot(ctx, r)
+func (b restoring) RestoreSnapshot(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
+	report, err := b.Backend.RestoreSnapshot(ctx, r, o)
 	differences := []api.RestoreDifference{
 		{Kind: "client", Name: "lost", Before: "172.16.0.9"},
 		{Kind: "record", Name: "db", Snapshot: "192.0.2.7", Before: "192.0.2.8", After: "192.0.2.8"},
@@ -23,7 +23,8 @@ func (b restoring) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.R
 	if o.Exact {
 		differences = append(differences, api.RestoreDifference{Kind: "network", Name: "default --allow-from", Snapshot: "any", Before: "private", After: "any"})
 	}
-	return api.RestoreReport{Restored: done, RestoreOptions: o, Differences: differences}, err
+	report.Differences = differences
+	return report, err
 }
 
 func TestWarnOfWiderAccess(t *testing.T) {

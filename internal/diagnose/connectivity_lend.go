@@ -100,7 +100,7 @@ func (b *Backend) LendEndpoints(ctx context.Context, own bool, limit time.Durati
 	return b.lend(ctx, p, containers, slots, false, limit, send)
 }
 
-// LendForCheck implements server.CheckLender.
+// LendForCheck implements server.Connectivity.
 func (b *Backend) LendForCheck(ctx context.Context, network string, limit time.Duration, send func(api.ConnectivityLoan) error) error {
 	p, err := b.parts()
 	if err != nil {

@@ -57,10 +57,8 @@ type Backend struct {
 
 var (
 	_ server.HostChecker  = (*Backend)(nil)
-	_ server.PortChecker  = (*Backend)(nil)
 	_ server.Tracer       = (*Backend)(nil)
 	_ server.Connectivity = (*Backend)(nil)
-	_ server.CheckLender  = (*Backend)(nil)
 )
 
 // New returns the backend of a node. parts says what is missing before there are any.

@@ -88,7 +88,7 @@ func (b *Backend) checkHosts(ctx context.Context, allNodes bool) (api.CheckRepor
 	return own, nil
 }
 
-// CheckPorts implements server.PortChecker. It waits for a node that is starting.
+// CheckPorts implements server.HostChecker. It waits for a node that is starting.
 func (b *Backend) CheckPorts(ctx context.Context) ([]api.CheckFinding, error) {
 	p, err := b.parts()
 	for err != nil && b.node.HasCluster() && chans.Sleep(ctx, startPollInterval) {

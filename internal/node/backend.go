@@ -82,13 +82,8 @@ type backends struct {
 }
 
 var (
-	_ server.Backend          = (*Node)(nil)
-	_ server.Ports            = (*Node)(nil)
-	_ server.PublicPorts      = (*Node)(nil)
-	_ server.PortChecker      = (*Node)(nil)
-	_ server.Services         = (*Node)(nil)
-	_ server.ExternalServices = (*Node)(nil)
-	_ web.Source              = (*Node)(nil)
+	_ server.Backend = (*Node)(nil)
+	_ web.Source     = (*Node)(nil)
 )
 
 // newBackends gives each backend a function that returns the parts once the node has them.
@@ -251,13 +246,6 @@ func (n *Node) awaitParts(ctx context.Context) error {
 		}
 	}
 }
-
-// The server finds this optional interface by a type assertion, which would fail silently if two of the embedded
-// backends had a field or method of the same name.
-var _ server.DockerConnector = (*Node)(nil)
-
-// The same holds for this method, whose interface the server does not export.
-var _ func(*Node) (api.ReplicaState, error) = (*Node).ReplicaState
 
 // observedNames returns the names of this node's containers, or nil while they are unknown.
 func (n *Node) observedNames() *zone.Local {

@@ -7,15 +7,9 @@ import (
 	"os"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/recovery"
-)
-
-var (
-	_ server.Backups  = (*Node)(nil)
-	_ server.Resetter = (*Node)(nil)
 )
 
 // RestoreBackup implements server.Backups.
@@ -61,7 +55,7 @@ func (n *Node) ResetRemoved(ctx context.Context) (bool, error) {
 	return n.local.Recovery.Reset(ctx, n.member())
 }
 
-// ResetNode implements server.Resetter.
+// ResetNode implements server.Backups.
 func (n *Node) ResetNode(context.Context) error { return n.local.Recovery.ForceReset(n.member()) }
 
 // member returns the node's cluster membership, or nil if the node does not hold its subnet yet.

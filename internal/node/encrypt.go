@@ -10,7 +10,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -25,8 +24,6 @@ const (
 	// tunnels do not answer.
 	adoptInterval, maxAdoptInterval = 2 * time.Second, 30 * time.Second
 )
-
-var _ server.TunnelProber = (*Node)(nil)
 
 // blockPlain installs the rules that drop unencrypted packets to and from peers that must use the tunnel.
 func (p *parts) blockPlain() error {

@@ -71,16 +71,8 @@ func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, p *parts) agent
 	return nameFiles{m, p.Resolver, p.offers.Load(), p.relays}
 }
 
-var _ agent.NameFilesReporter = nameFiles{}
-
 // Mount implements agent.NameFiles.
-func (f nameFiles) Mount(ctx context.Context, n agent.Named) (done bool, err error) {
-	conf, err := f.MountAndReport(ctx, n)
-	return conf.State != "", err
-}
-
-// MountAndReport implements agent.NameFilesReporter.
-func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.ResolvConf, error) {
+func (f nameFiles) Mount(ctx context.Context, n agent.Named) (agent.ResolvConf, error) {
 	c := resolvconf.Container{
 		PID: n.PID, Exited: n.Exited, Addr: n.Addr, Create: !n.UserRoot, Options: n.Options, ClientPeers: n.ClientPeers,
 		ResolvConf: resolvconf.File{Keep: n.OwnResolver, Cover: n.ClientResolvConf},
@@ -130,7 +122,7 @@ func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.Res
 	return describeOutcome(n, outcome, err), err
 }
 
-// Withdraw implements the agent's optional interface for a container that loses its last endpoint.
+// Withdraw implements agent.NameFiles.
 func (f nameFiles) Withdraw(ctx context.Context, n agent.Named, unmount bool) error {
 	c := resolvconf.Container{PID: n.PID, Exited: n.Exited, Fallback: dockerstate.EmbeddedResolver}
 	c.Servers, _ = f.resolver(ipam.DefaultNetwork)

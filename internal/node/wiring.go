@@ -73,23 +73,23 @@ type agentNetworks struct {
 	docker *dockernet.Keeper
 }
 
-// ConnectedNetwork implements an optional interface of agent.Networks.
+// ConnectedNetwork implements agent.DockerNetworks.
 func (n agentNetworks) ConnectedNetwork(ctx context.Context, name, id string) (string, error) {
 	return n.docker.ConnectedNetwork(ctx, name, id)
 }
 
-// Connections belongs to the same interface as ConnectedNetwork.
+// Connections implements agent.DockerNetworks.
 func (n agentNetworks) Connections() map[string]string { return n.docker.Connections() }
 
-// ManagedNetwork implements an optional interface of agent.Networks.
+// ManagedNetwork implements agent.DockerNetworks.
 func (n agentNetworks) ManagedNetwork(name string) (string, error) {
 	return n.docker.ManagedNetwork(name)
 }
 
-// HasDockerNetworks implements an optional interface of agent.Networks.
+// HasDockerNetworks implements agent.DockerNetworks.
 func (n agentNetworks) HasDockerNetworks() bool { return n.docker.HasNetworks() }
 
-// DockerNetworkName belongs to the same interface as HasDockerNetworks.
+// DockerNetworkName implements agent.DockerNetworks.
 func (n agentNetworks) DockerNetworkName(ctx context.Context, ref string) (string, error) {
 	return n.docker.NetworkName(ctx, ref)
 }

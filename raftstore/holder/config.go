@@ -46,10 +46,6 @@ type Config struct {
 	// MaxGroups are under way at once; 0: 4. Another one starts when Gather binds wait, or
 	// when the last one takes long; 0: 128. With 1 no bind waits for another, up to MaxGroups.
 	MaxGroups, Gather int
-	// Flights is used when MaxGroups is 0.
-	//
-	// Deprecated: Use MaxGroups.
-	Flights int
 
 	// OnSync is called with the time that each fsync of the journal took. It must not
 	// block. nil: nobody is told.
@@ -73,7 +69,7 @@ func (c Config) withDefaults() Config {
 			*f.v = f.def
 		}
 	}
-	c.MaxGroups = cmp.Or(c.MaxGroups, c.Flights, 4)
+	c.MaxGroups = cmp.Or(c.MaxGroups, 4)
 	if c.Gather == 0 {
 		c.Gather = 128
 	}

@@ -149,13 +149,3 @@ func ToDockerNetworkSpec(m *stellarv1.NetworksSetDockerNetworkRequest) api.Docke
 		Name: m.GetName(), Network: m.GetNetwork(), Labels: m.GetLabels(), Options: m.GetOptions(), Obstacle: m.GetObstacle(), External: m.GetExternal(),
 	}
 }
-
-// FromDockerNetworkStatus makes the answer to such a request.
-func FromDockerNetworkStatus(s api.DockerNetworkStatus) *stellarv1.NetworksSetDockerNetworkResponse {
-	return &stellarv1.NetworksSetDockerNetworkResponse{Obstacle: text(s.Obstacle), Outdated: s.Outdated, Changed: s.Changed, Subnet: prefixText(s.Subnet)}
-}
-
-// ToDockerNetworkStatus reads one.
-func ToDockerNetworkStatus(m *stellarv1.NetworksSetDockerNetworkResponse) api.DockerNetworkStatus {
-	return api.DockerNetworkStatus{Obstacle: m.GetObstacle(), Outdated: m.GetOutdated(), Changed: m.GetChanged(), Subnet: prefix(m.GetSubnet())}
-}

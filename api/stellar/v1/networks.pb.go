@@ -1999,6 +1999,7 @@ func (x *NetworkNode) GetIpv6Subnet() string {
 	return ""
 }
 
+// NetworksSetDockerNetworkRequest describes one Docker network in the requests of the service Docker.
 type NetworksSetDockerNetworkRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Docker's name.
@@ -2088,78 +2089,6 @@ func (x *NetworksSetDockerNetworkRequest) GetExternal() bool {
 	return false
 }
 
-type NetworksSetDockerNetworkResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Why it is no part; empty: it is, or will be.
-	Obstacle string `protobuf:"bytes,1,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
-	// Docker has a network of this name that the caller has to remove. Then it repeats the call.
-	Outdated bool `protobuf:"varint,2,opt,name=outdated,proto3" json:"outdated,omitempty"`
-	// The call has created Docker's network, or recorded another obstacle.
-	Changed bool `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
-	// Of Docker's network.
-	Subnet        string `protobuf:"bytes,4,opt,name=subnet,proto3" json:"subnet,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *NetworksSetDockerNetworkResponse) Reset() {
-	*x = NetworksSetDockerNetworkResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[30]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *NetworksSetDockerNetworkResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*NetworksSetDockerNetworkResponse) ProtoMessage() {}
-
-func (x *NetworksSetDockerNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[30]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use NetworksSetDockerNetworkResponse.ProtoReflect.Descriptor instead.
-func (*NetworksSetDockerNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{30}
-}
-
-func (x *NetworksSetDockerNetworkResponse) GetObstacle() string {
-	if x != nil {
-		return x.Obstacle
-	}
-	return ""
-}
-
-func (x *NetworksSetDockerNetworkResponse) GetOutdated() bool {
-	if x != nil {
-		return x.Outdated
-	}
-	return false
-}
-
-func (x *NetworksSetDockerNetworkResponse) GetChanged() bool {
-	if x != nil {
-		return x.Changed
-	}
-	return false
-}
-
-func (x *NetworksSetDockerNetworkResponse) GetSubnet() string {
-	if x != nil {
-		return x.Subnet
-	}
-	return ""
-}
-
 type DockerConvertRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "manage" gives each Docker network the addresses of its Stellar network. "release" removes such networks if they
@@ -2180,7 +2109,7 @@ type DockerConvertRequest struct {
 
 func (x *DockerConvertRequest) Reset() {
 	*x = DockerConvertRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[31]
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2121,7 @@ func (x *DockerConvertRequest) String() string {
 func (*DockerConvertRequest) ProtoMessage() {}
 
 func (x *DockerConvertRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[31]
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2134,7 @@ func (x *DockerConvertRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConvertRequest.ProtoReflect.Descriptor instead.
 func (*DockerConvertRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{31}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DockerConvertRequest) GetAction() string {
@@ -2266,7 +2195,7 @@ type DockerConvertResponse struct {
 
 func (x *DockerConvertResponse) Reset() {
 	*x = DockerConvertResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[32]
+	mi := &file_stellar_v1_networks_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2207,7 @@ func (x *DockerConvertResponse) String() string {
 func (*DockerConvertResponse) ProtoMessage() {}
 
 func (x *DockerConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[32]
+	mi := &file_stellar_v1_networks_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2220,7 @@ func (x *DockerConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConvertResponse.ProtoReflect.Descriptor instead.
 func (*DockerConvertResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{32}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DockerConvertResponse) GetProgress() string {
@@ -2354,7 +2283,7 @@ type DockerNetworkOutcome struct {
 
 func (x *DockerNetworkOutcome) Reset() {
 	*x = DockerNetworkOutcome{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	mi := &file_stellar_v1_networks_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2295,7 @@ func (x *DockerNetworkOutcome) String() string {
 func (*DockerNetworkOutcome) ProtoMessage() {}
 
 func (x *DockerNetworkOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	mi := &file_stellar_v1_networks_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2308,7 @@ func (x *DockerNetworkOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerNetworkOutcome.ProtoReflect.Descriptor instead.
 func (*DockerNetworkOutcome) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{33}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DockerNetworkOutcome) GetName() string {
@@ -2484,7 +2413,7 @@ type DockerContainer struct {
 
 func (x *DockerContainer) Reset() {
 	*x = DockerContainer{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	mi := &file_stellar_v1_networks_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2425,7 @@ func (x *DockerContainer) String() string {
 func (*DockerContainer) ProtoMessage() {}
 
 func (x *DockerContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	mi := &file_stellar_v1_networks_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2438,7 @@ func (x *DockerContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerContainer.ProtoReflect.Descriptor instead.
 func (*DockerContainer) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{34}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DockerContainer) GetName() string {
@@ -2544,7 +2473,7 @@ type DockerConnectRequest struct {
 
 func (x *DockerConnectRequest) Reset() {
 	*x = DockerConnectRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[35]
+	mi := &file_stellar_v1_networks_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2556,7 +2485,7 @@ func (x *DockerConnectRequest) String() string {
 func (*DockerConnectRequest) ProtoMessage() {}
 
 func (x *DockerConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[35]
+	mi := &file_stellar_v1_networks_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2569,7 +2498,7 @@ func (x *DockerConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConnectRequest.ProtoReflect.Descriptor instead.
 func (*DockerConnectRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{35}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DockerConnectRequest) GetNetworks() []*NetworksSetDockerNetworkRequest {
@@ -2627,7 +2556,7 @@ type DockerDisconnectRequest struct {
 
 func (x *DockerDisconnectRequest) Reset() {
 	*x = DockerDisconnectRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[36]
+	mi := &file_stellar_v1_networks_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2639,7 +2568,7 @@ func (x *DockerDisconnectRequest) String() string {
 func (*DockerDisconnectRequest) ProtoMessage() {}
 
 func (x *DockerDisconnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[36]
+	mi := &file_stellar_v1_networks_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2652,7 +2581,7 @@ func (x *DockerDisconnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerDisconnectRequest.ProtoReflect.Descriptor instead.
 func (*DockerDisconnectRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{36}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DockerDisconnectRequest) GetNetworks() []*NetworksSetDockerNetworkRequest {
@@ -2687,7 +2616,7 @@ type DockerConnectResponse struct {
 
 func (x *DockerConnectResponse) Reset() {
 	*x = DockerConnectResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[37]
+	mi := &file_stellar_v1_networks_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2699,7 +2628,7 @@ func (x *DockerConnectResponse) String() string {
 func (*DockerConnectResponse) ProtoMessage() {}
 
 func (x *DockerConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[37]
+	mi := &file_stellar_v1_networks_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2712,7 +2641,7 @@ func (x *DockerConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConnectResponse.ProtoReflect.Descriptor instead.
 func (*DockerConnectResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{37}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DockerConnectResponse) GetNetworks() []*DockerConnectionOutcome {
@@ -2746,7 +2675,7 @@ type DockerConnectionOutcome struct {
 
 func (x *DockerConnectionOutcome) Reset() {
 	*x = DockerConnectionOutcome{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[38]
+	mi := &file_stellar_v1_networks_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2758,7 +2687,7 @@ func (x *DockerConnectionOutcome) String() string {
 func (*DockerConnectionOutcome) ProtoMessage() {}
 
 func (x *DockerConnectionOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[38]
+	mi := &file_stellar_v1_networks_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2771,7 +2700,7 @@ func (x *DockerConnectionOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConnectionOutcome.ProtoReflect.Descriptor instead.
 func (*DockerConnectionOutcome) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{38}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DockerConnectionOutcome) GetNetwork() *DockerNetwork {
@@ -2819,7 +2748,7 @@ type DockerListRequest struct {
 
 func (x *DockerListRequest) Reset() {
 	*x = DockerListRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[39]
+	mi := &file_stellar_v1_networks_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2831,7 +2760,7 @@ func (x *DockerListRequest) String() string {
 func (*DockerListRequest) ProtoMessage() {}
 
 func (x *DockerListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[39]
+	mi := &file_stellar_v1_networks_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2844,7 +2773,7 @@ func (x *DockerListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerListRequest.ProtoReflect.Descriptor instead.
 func (*DockerListRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{39}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DockerListRequest) GetHostNetworkId() string {
@@ -2863,7 +2792,7 @@ type DockerListResponse struct {
 
 func (x *DockerListResponse) Reset() {
 	*x = DockerListResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[40]
+	mi := &file_stellar_v1_networks_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2804,7 @@ func (x *DockerListResponse) String() string {
 func (*DockerListResponse) ProtoMessage() {}
 
 func (x *DockerListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[40]
+	mi := &file_stellar_v1_networks_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2817,7 @@ func (x *DockerListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerListResponse.ProtoReflect.Descriptor instead.
 func (*DockerListResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{40}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DockerListResponse) GetNetworks() []*DockerNetwork {
@@ -2921,7 +2850,7 @@ type DockerNetwork struct {
 
 func (x *DockerNetwork) Reset() {
 	*x = DockerNetwork{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[41]
+	mi := &file_stellar_v1_networks_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2933,7 +2862,7 @@ func (x *DockerNetwork) String() string {
 func (*DockerNetwork) ProtoMessage() {}
 
 func (x *DockerNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[41]
+	mi := &file_stellar_v1_networks_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2946,7 +2875,7 @@ func (x *DockerNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerNetwork.ProtoReflect.Descriptor instead.
 func (*DockerNetwork) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{41}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DockerNetwork) GetName() string {
@@ -3024,7 +2953,7 @@ type DiscoverySocket struct {
 
 func (x *DiscoverySocket) Reset() {
 	*x = DiscoverySocket{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[42]
+	mi := &file_stellar_v1_networks_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +2965,7 @@ func (x *DiscoverySocket) String() string {
 func (*DiscoverySocket) ProtoMessage() {}
 
 func (x *DiscoverySocket) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[42]
+	mi := &file_stellar_v1_networks_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +2978,7 @@ func (x *DiscoverySocket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverySocket.ProtoReflect.Descriptor instead.
 func (*DiscoverySocket) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{42}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DiscoverySocket) GetPath() string {
@@ -3105,7 +3034,7 @@ type DiscoveredContainer struct {
 
 func (x *DiscoveredContainer) Reset() {
 	*x = DiscoveredContainer{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[43]
+	mi := &file_stellar_v1_networks_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3046,7 @@ func (x *DiscoveredContainer) String() string {
 func (*DiscoveredContainer) ProtoMessage() {}
 
 func (x *DiscoveredContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[43]
+	mi := &file_stellar_v1_networks_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3059,7 @@ func (x *DiscoveredContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoveredContainer.ProtoReflect.Descriptor instead.
 func (*DiscoveredContainer) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{43}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DiscoveredContainer) GetNode() string {
@@ -3334,12 +3263,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x01\n" +
-	" NetworksSetDockerNetworkResponse\x12\x1a\n" +
-	"\bobstacle\x18\x01 \x01(\tR\bobstacle\x12\x1a\n" +
-	"\boutdated\x18\x02 \x01(\bR\boutdated\x12\x18\n" +
-	"\achanged\x18\x03 \x01(\bR\achanged\x12\x16\n" +
-	"\x06subnet\x18\x04 \x01(\tR\x06subnet\"\xec\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x02\n" +
 	"\x14DockerConvertRequest\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12G\n" +
 	"\bnetworks\x18\x02 \x03(\v2+.stellar.v1.NetworksSetDockerNetworkRequestR\bnetworks\x12J\n" +
@@ -3428,7 +3352,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x13DiscoveredContainer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05state\x18\x03 \x01(\tR\x05state2\xee\t\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state2\xff\b\n" +
 	"\bNetworks\x12P\n" +
 	"\x06Create\x12!.stellar.v1.NetworksCreateRequest\x1a#.stellar.v1.NetworksInspectResponse\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.NetworksListRequest\x1a .stellar.v1.NetworksListResponse\x12R\n" +
@@ -3442,8 +3366,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\rCheckProjects\x12(.stellar.v1.NetworksCheckProjectsRequest\x1a).stellar.v1.NetworksCheckProjectsResponse\x12^\n" +
 	"\vDownProject\x12&.stellar.v1.NetworksDownProjectRequest\x1a'.stellar.v1.NetworksDownProjectResponse\x12g\n" +
 	"\x0eListPlacements\x12).stellar.v1.NetworksListPlacementsRequest\x1a*.stellar.v1.NetworksListPlacementsResponse\x12j\n" +
-	"\x0fChangePlacement\x12*.stellar.v1.NetworksChangePlacementRequest\x1a+.stellar.v1.NetworksChangePlacementResponse\x12m\n" +
-	"\x10SetDockerNetwork\x12+.stellar.v1.NetworksSetDockerNetworkRequest\x1a,.stellar.v1.NetworksSetDockerNetworkResponse2\xc7\x02\n" +
+	"\x0fChangePlacement\x12*.stellar.v1.NetworksChangePlacementRequest\x1a+.stellar.v1.NetworksChangePlacementResponse2\xc7\x02\n" +
 	"\x06Docker\x12P\n" +
 	"\aConvert\x12 .stellar.v1.DockerConvertRequest\x1a!.stellar.v1.DockerConvertResponse0\x01\x12N\n" +
 	"\aConnect\x12 .stellar.v1.DockerConnectRequest\x1a!.stellar.v1.DockerConnectResponse\x12T\n" +
@@ -3463,59 +3386,58 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_stellar_v1_networks_proto_goTypes = []any{
-	(*NetworksCreateRequest)(nil),            // 0: stellar.v1.NetworksCreateRequest
-	(*NetworksListRequest)(nil),              // 1: stellar.v1.NetworksListRequest
-	(*NetworksListResponse)(nil),             // 2: stellar.v1.NetworksListResponse
-	(*NetworksInspectRequest)(nil),           // 3: stellar.v1.NetworksInspectRequest
-	(*NetworksInspectResponse)(nil),          // 4: stellar.v1.NetworksInspectResponse
-	(*NetworksSetRequest)(nil),               // 5: stellar.v1.NetworksSetRequest
-	(*NetworksRemoveRequest)(nil),            // 6: stellar.v1.NetworksRemoveRequest
-	(*NetworksRemoveResponse)(nil),           // 7: stellar.v1.NetworksRemoveResponse
-	(*NetworksAllowRequest)(nil),             // 8: stellar.v1.NetworksAllowRequest
-	(*NetworksDenyRequest)(nil),              // 9: stellar.v1.NetworksDenyRequest
-	(*NetworksInForceRequest)(nil),           // 10: stellar.v1.NetworksInForceRequest
-	(*NetworksInForceResponse)(nil),          // 11: stellar.v1.NetworksInForceResponse
-	(*NetworksUpProjectRequest)(nil),         // 12: stellar.v1.NetworksUpProjectRequest
-	(*NetworksUpProjectResponse)(nil),        // 13: stellar.v1.NetworksUpProjectResponse
-	(*NetworksCheckProjectsRequest)(nil),     // 14: stellar.v1.NetworksCheckProjectsRequest
-	(*NetworksCheckProjectsResponse)(nil),    // 15: stellar.v1.NetworksCheckProjectsResponse
-	(*NetworksDownProjectRequest)(nil),       // 16: stellar.v1.NetworksDownProjectRequest
-	(*NetworksDownProjectResponse)(nil),      // 17: stellar.v1.NetworksDownProjectResponse
-	(*NetworksListPlacementsRequest)(nil),    // 18: stellar.v1.NetworksListPlacementsRequest
-	(*NetworksListPlacementsResponse)(nil),   // 19: stellar.v1.NetworksListPlacementsResponse
-	(*NetworksChangePlacementRequest)(nil),   // 20: stellar.v1.NetworksChangePlacementRequest
-	(*NetworksChangePlacementResponse)(nil),  // 21: stellar.v1.NetworksChangePlacementResponse
-	(*Placement)(nil),                        // 22: stellar.v1.Placement
-	(*ProjectSource)(nil),                    // 23: stellar.v1.ProjectSource
-	(*ComposeFiles)(nil),                     // 24: stellar.v1.ComposeFiles
-	(*ProjectNetwork)(nil),                   // 25: stellar.v1.ProjectNetwork
-	(*Network)(nil),                          // 26: stellar.v1.Network
-	(*NetworkGrant)(nil),                     // 27: stellar.v1.NetworkGrant
-	(*NetworkNode)(nil),                      // 28: stellar.v1.NetworkNode
-	(*NetworksSetDockerNetworkRequest)(nil),  // 29: stellar.v1.NetworksSetDockerNetworkRequest
-	(*NetworksSetDockerNetworkResponse)(nil), // 30: stellar.v1.NetworksSetDockerNetworkResponse
-	(*DockerConvertRequest)(nil),             // 31: stellar.v1.DockerConvertRequest
-	(*DockerConvertResponse)(nil),            // 32: stellar.v1.DockerConvertResponse
-	(*DockerNetworkOutcome)(nil),             // 33: stellar.v1.DockerNetworkOutcome
-	(*DockerContainer)(nil),                  // 34: stellar.v1.DockerContainer
-	(*DockerConnectRequest)(nil),             // 35: stellar.v1.DockerConnectRequest
-	(*DockerDisconnectRequest)(nil),          // 36: stellar.v1.DockerDisconnectRequest
-	(*DockerConnectResponse)(nil),            // 37: stellar.v1.DockerConnectResponse
-	(*DockerConnectionOutcome)(nil),          // 38: stellar.v1.DockerConnectionOutcome
-	(*DockerListRequest)(nil),                // 39: stellar.v1.DockerListRequest
-	(*DockerListResponse)(nil),               // 40: stellar.v1.DockerListResponse
-	(*DockerNetwork)(nil),                    // 41: stellar.v1.DockerNetwork
-	(*DiscoverySocket)(nil),                  // 42: stellar.v1.DiscoverySocket
-	(*DiscoveredContainer)(nil),              // 43: stellar.v1.DiscoveredContainer
-	nil,                                      // 44: stellar.v1.ProjectSource.StorageEntry
-	nil,                                      // 45: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	nil,                                      // 46: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	nil,                                      // 47: stellar.v1.DockerConvertRequest.DeclaredEntry
-	nil,                                      // 48: stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
-	nil,                                      // 49: stellar.v1.DockerConnectRequest.DeclaredEntry
-	(*ProxyRoute)(nil),                       // 50: stellar.v1.ProxyRoute
+	(*NetworksCreateRequest)(nil),           // 0: stellar.v1.NetworksCreateRequest
+	(*NetworksListRequest)(nil),             // 1: stellar.v1.NetworksListRequest
+	(*NetworksListResponse)(nil),            // 2: stellar.v1.NetworksListResponse
+	(*NetworksInspectRequest)(nil),          // 3: stellar.v1.NetworksInspectRequest
+	(*NetworksInspectResponse)(nil),         // 4: stellar.v1.NetworksInspectResponse
+	(*NetworksSetRequest)(nil),              // 5: stellar.v1.NetworksSetRequest
+	(*NetworksRemoveRequest)(nil),           // 6: stellar.v1.NetworksRemoveRequest
+	(*NetworksRemoveResponse)(nil),          // 7: stellar.v1.NetworksRemoveResponse
+	(*NetworksAllowRequest)(nil),            // 8: stellar.v1.NetworksAllowRequest
+	(*NetworksDenyRequest)(nil),             // 9: stellar.v1.NetworksDenyRequest
+	(*NetworksInForceRequest)(nil),          // 10: stellar.v1.NetworksInForceRequest
+	(*NetworksInForceResponse)(nil),         // 11: stellar.v1.NetworksInForceResponse
+	(*NetworksUpProjectRequest)(nil),        // 12: stellar.v1.NetworksUpProjectRequest
+	(*NetworksUpProjectResponse)(nil),       // 13: stellar.v1.NetworksUpProjectResponse
+	(*NetworksCheckProjectsRequest)(nil),    // 14: stellar.v1.NetworksCheckProjectsRequest
+	(*NetworksCheckProjectsResponse)(nil),   // 15: stellar.v1.NetworksCheckProjectsResponse
+	(*NetworksDownProjectRequest)(nil),      // 16: stellar.v1.NetworksDownProjectRequest
+	(*NetworksDownProjectResponse)(nil),     // 17: stellar.v1.NetworksDownProjectResponse
+	(*NetworksListPlacementsRequest)(nil),   // 18: stellar.v1.NetworksListPlacementsRequest
+	(*NetworksListPlacementsResponse)(nil),  // 19: stellar.v1.NetworksListPlacementsResponse
+	(*NetworksChangePlacementRequest)(nil),  // 20: stellar.v1.NetworksChangePlacementRequest
+	(*NetworksChangePlacementResponse)(nil), // 21: stellar.v1.NetworksChangePlacementResponse
+	(*Placement)(nil),                       // 22: stellar.v1.Placement
+	(*ProjectSource)(nil),                   // 23: stellar.v1.ProjectSource
+	(*ComposeFiles)(nil),                    // 24: stellar.v1.ComposeFiles
+	(*ProjectNetwork)(nil),                  // 25: stellar.v1.ProjectNetwork
+	(*Network)(nil),                         // 26: stellar.v1.Network
+	(*NetworkGrant)(nil),                    // 27: stellar.v1.NetworkGrant
+	(*NetworkNode)(nil),                     // 28: stellar.v1.NetworkNode
+	(*NetworksSetDockerNetworkRequest)(nil), // 29: stellar.v1.NetworksSetDockerNetworkRequest
+	(*DockerConvertRequest)(nil),            // 30: stellar.v1.DockerConvertRequest
+	(*DockerConvertResponse)(nil),           // 31: stellar.v1.DockerConvertResponse
+	(*DockerNetworkOutcome)(nil),            // 32: stellar.v1.DockerNetworkOutcome
+	(*DockerContainer)(nil),                 // 33: stellar.v1.DockerContainer
+	(*DockerConnectRequest)(nil),            // 34: stellar.v1.DockerConnectRequest
+	(*DockerDisconnectRequest)(nil),         // 35: stellar.v1.DockerDisconnectRequest
+	(*DockerConnectResponse)(nil),           // 36: stellar.v1.DockerConnectResponse
+	(*DockerConnectionOutcome)(nil),         // 37: stellar.v1.DockerConnectionOutcome
+	(*DockerListRequest)(nil),               // 38: stellar.v1.DockerListRequest
+	(*DockerListResponse)(nil),              // 39: stellar.v1.DockerListResponse
+	(*DockerNetwork)(nil),                   // 40: stellar.v1.DockerNetwork
+	(*DiscoverySocket)(nil),                 // 41: stellar.v1.DiscoverySocket
+	(*DiscoveredContainer)(nil),             // 42: stellar.v1.DiscoveredContainer
+	nil,                                     // 43: stellar.v1.ProjectSource.StorageEntry
+	nil,                                     // 44: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	nil,                                     // 45: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	nil,                                     // 46: stellar.v1.DockerConvertRequest.DeclaredEntry
+	nil,                                     // 47: stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
+	nil,                                     // 48: stellar.v1.DockerConnectRequest.DeclaredEntry
+	(*ProxyRoute)(nil),                      // 49: stellar.v1.ProxyRoute
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
 	26, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
@@ -3523,7 +3445,7 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	26, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
 	27, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
 	28, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
-	42, // 5: stellar.v1.NetworksInspectResponse.discovery_socket:type_name -> stellar.v1.DiscoverySocket
+	41, // 5: stellar.v1.NetworksInspectResponse.discovery_socket:type_name -> stellar.v1.DiscoverySocket
 	27, // 6: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
 	27, // 7: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
 	25, // 8: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
@@ -3531,24 +3453,24 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	22, // 10: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
 	23, // 11: stellar.v1.NetworksChangePlacementRequest.source:type_name -> stellar.v1.ProjectSource
 	23, // 12: stellar.v1.Placement.source:type_name -> stellar.v1.ProjectSource
-	44, // 13: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
+	43, // 13: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
 	24, // 14: stellar.v1.ProjectSource.docker:type_name -> stellar.v1.ComposeFiles
-	45, // 15: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	46, // 16: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	44, // 15: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	45, // 16: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
 	29, // 17: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	47, // 18: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
-	33, // 19: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
-	34, // 20: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
-	48, // 21: stellar.v1.DockerNetworkOutcome.uncertain_macs:type_name -> stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
+	46, // 18: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
+	32, // 19: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
+	33, // 20: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
+	47, // 21: stellar.v1.DockerNetworkOutcome.uncertain_macs:type_name -> stellar.v1.DockerNetworkOutcome.UncertainMacsEntry
 	29, // 22: stellar.v1.DockerConnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	49, // 23: stellar.v1.DockerConnectRequest.declared:type_name -> stellar.v1.DockerConnectRequest.DeclaredEntry
+	48, // 23: stellar.v1.DockerConnectRequest.declared:type_name -> stellar.v1.DockerConnectRequest.DeclaredEntry
 	29, // 24: stellar.v1.DockerDisconnectRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	38, // 25: stellar.v1.DockerConnectResponse.networks:type_name -> stellar.v1.DockerConnectionOutcome
-	41, // 26: stellar.v1.DockerConnectionOutcome.network:type_name -> stellar.v1.DockerNetwork
-	41, // 27: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
-	43, // 28: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
-	43, // 29: stellar.v1.DiscoverySocket.left_out:type_name -> stellar.v1.DiscoveredContainer
-	50, // 30: stellar.v1.DiscoverySocket.routes:type_name -> stellar.v1.ProxyRoute
+	37, // 25: stellar.v1.DockerConnectResponse.networks:type_name -> stellar.v1.DockerConnectionOutcome
+	40, // 26: stellar.v1.DockerConnectionOutcome.network:type_name -> stellar.v1.DockerNetwork
+	40, // 27: stellar.v1.DockerListResponse.networks:type_name -> stellar.v1.DockerNetwork
+	42, // 28: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
+	42, // 29: stellar.v1.DiscoverySocket.left_out:type_name -> stellar.v1.DiscoveredContainer
+	49, // 30: stellar.v1.DiscoverySocket.routes:type_name -> stellar.v1.ProxyRoute
 	0,  // 31: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
 	1,  // 32: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
 	3,  // 33: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
@@ -3562,31 +3484,29 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	16, // 41: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
 	18, // 42: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
 	20, // 43: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	29, // 44: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	31, // 45: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
-	35, // 46: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
-	36, // 47: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
-	39, // 48: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
-	4,  // 49: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 50: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 51: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 52: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 53: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 54: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 55: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 56: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 57: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 58: stellar.v1.Networks.CheckProjects:output_type -> stellar.v1.NetworksCheckProjectsResponse
-	17, // 59: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	19, // 60: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	21, // 61: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	30, // 62: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	32, // 63: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
-	37, // 64: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
-	37, // 65: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
-	40, // 66: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
-	49, // [49:67] is the sub-list for method output_type
-	31, // [31:49] is the sub-list for method input_type
+	30, // 44: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
+	34, // 45: stellar.v1.Docker.Connect:input_type -> stellar.v1.DockerConnectRequest
+	35, // 46: stellar.v1.Docker.Disconnect:input_type -> stellar.v1.DockerDisconnectRequest
+	38, // 47: stellar.v1.Docker.List:input_type -> stellar.v1.DockerListRequest
+	4,  // 48: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 49: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 50: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 51: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 52: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 53: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 54: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 55: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 56: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 57: stellar.v1.Networks.CheckProjects:output_type -> stellar.v1.NetworksCheckProjectsResponse
+	17, // 58: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	19, // 59: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	21, // 60: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	31, // 61: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
+	36, // 62: stellar.v1.Docker.Connect:output_type -> stellar.v1.DockerConnectResponse
+	36, // 63: stellar.v1.Docker.Disconnect:output_type -> stellar.v1.DockerConnectResponse
+	39, // 64: stellar.v1.Docker.List:output_type -> stellar.v1.DockerListResponse
+	48, // [48:65] is the sub-list for method output_type
+	31, // [31:48] is the sub-list for method input_type
 	31, // [31:31] is the sub-list for extension type_name
 	31, // [31:31] is the sub-list for extension extendee
 	0,  // [0:31] is the sub-list for field type_name
@@ -3605,7 +3525,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -34,10 +34,9 @@ type Parts struct {
 }
 
 var (
-	_ server.NodeAdmin      = Backend{}
-	_ server.RemovalChecker = Backend{}
-	_ server.RaftStatus     = Backend{}
-	_ server.RaftAdmin      = Backend{}
+	_ server.NodeAdmin  = Backend{}
+	_ server.RaftStatus = Backend{}
+	_ server.RaftAdmin  = Backend{}
 )
 
 // RaftPeers implements server.RaftStatus.

@@ -101,7 +101,7 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 	return out, nil
 }
 
-// CheckRemoval implements server.RemovalChecker.
+// CheckRemoval implements server.NodeAdmin.
 func (a Backend) CheckRemoval(ctx context.Context, r api.NodeRemoval) error {
 	n, err := a.Ready()
 	if err != nil {

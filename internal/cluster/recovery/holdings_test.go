@@ -144,7 +144,7 @@ func testRestoreOptions(t *testing.T) {
 		{api.RestoreOptions{}, "192.0.2.8", "192.0.2.8", 2},
 		{api.RestoreOptions{Exact: true}, "192.0.2.7", "192.0.2.7", 3},
 	} {
-		got, err := admin(p).RestoreSnapshotWith(t.Context(), bytes.NewReader(file.Bytes()), tt.RestoreOptions)
+		got, err := admin(p).RestoreSnapshot(t.Context(), bytes.NewReader(file.Bytes()), tt.RestoreOptions)
 		want := []api.RestoreDifference{{Kind: "record", Name: "db", Snapshot: "192.0.2.7", Before: "192.0.2.8", After: tt.listed}}
 		if err != nil || !slices.Equal(got.Differences, want) || (got.Backup == "") != tt.DryRun {
 			t.Errorf("%+v: %+v, %v", tt.RestoreOptions, got, err)

@@ -23,24 +23,15 @@ type Admin struct {
 // maxDifferences is the maximum number of differences in a restore report.
 const maxDifferences = 10_000
 
-var (
-	_ server.Snapshots        = Admin{}
-	_ server.SnapshotRestorer = Admin{}
-)
+var _ server.Snapshots = Admin{}
 
-// RestoreSnapshot implements server.Snapshots.
-func (a Admin) RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, error) {
-	out, err := a.RestoreSnapshotWith(ctx, r, api.RestoreOptions{})
-	return out.Restored, err
-}
-
-// RestoreSnapshotWith implements server.SnapshotRestorer. It rolls the cluster's state back to the snapshot in r and
+// RestoreSnapshot implements server.Snapshots. It rolls the cluster's state back to the snapshot in r and
 // starts a new generation. Some later changes are kept because they must not be undone (see ipam.State.ForRestore). If
 // another node is the leader, the snapshot is streamed to that node.
 //
 // Afterwards, the nodes report the subnets that they use. No new subnet is allocated until the operator runs `stellar
 // cluster end-reclaim`.
-func (a Admin) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
+func (a Admin) RestoreSnapshot(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
 	n, err := a.Ready()
 	if err != nil {
 		return api.RestoreReport{}, err
@@ -53,7 +44,7 @@ func (a Admin) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.Resto
 		if err != nil {
 			return api.RestoreReport{}, err
 		}
-		out, err := c.RestoreSnapshotWith(ctx, r, o)
+		out, err := c.RestoreSnapshot(ctx, r, o)
 		if out.Backup != "" {
 			out.Backup = n.NameOf(s.Leader) + ":" + out.Backup
 		}

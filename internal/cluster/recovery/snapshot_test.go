@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx/lone"
 	"stellar.io/stellar/ipam"
 )
@@ -29,12 +30,12 @@ func testRestoreKeepsWhatIsOut(t *testing.T) {
 	file := backup.Bytes()
 
 	for name, bad := range map[string][]byte{"truncated": file[:len(file)-3], "empty": nil, "foreign format": []byte("not a snapshot at all, whatever its name says, and long enough to be read as a header, which it is not: see the magic number")} {
-		if _, err := admin(p).RestoreSnapshot(t.Context(), bytes.NewReader(bad)); err == nil || p.cluster().Generation != 1 {
+		if _, err := admin(p).RestoreSnapshot(t.Context(), bytes.NewReader(bad), api.RestoreOptions{}); err == nil || p.cluster().Generation != 1 {
 			t.Errorf("%s: %v, generation %d", name, err, p.cluster().Generation)
 		}
 	}
 
-	done, err := admin(p).RestoreSnapshot(t.Context(), bytes.NewReader(file))
+	done, err := admin(p).RestoreSnapshot(t.Context(), bytes.NewReader(file), api.RestoreOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -80,10 +80,8 @@ type Host struct {
 	Group   []byte     // the interface group of the containers' links
 	Tunnel  NextHop    // zero if the node does not use WireGuard
 	Uplinks []string
-	// Deprecated: DockerBridges is not set, because a prefix cannot tell managed bridges from other interfaces.
-	DockerBridges string
-	Cluster       []netip.Prefix // the ranges of all networks
-	LAN           []netip.Prefix // the prefixes that the host reaches without its default route
+	Cluster []netip.Prefix // the ranges of all networks
+	LAN     []netip.Prefix // the prefixes that the host reaches without its default route
 	// NextHops holds the next hop for each directly connected node, keyed by Listener.Via or Target.Via.
 	NextHops map[netip.Addr]NextHop
 	// RouteErrors holds the error for each reply route that the kernel has refused, keyed by routing table.

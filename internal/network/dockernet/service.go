@@ -73,37 +73,31 @@ func (c *conversionCall) result(after host) (result api.DockerConversionResult) 
 	return result
 }
 
-// Set implements server.DockerNetworks. Unlike Convert, it never replaces an existing network: the client has to stop
-// the containers and remove an outdated network.
-func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error) {
-	return submit(ctx, k, func(string) {}, func(ctx context.Context, progress func(string)) (api.DockerNetworkStatus, error) {
+// CreateIfMissing creates the managed Docker network for the Stellar network of the same name. Unlike Convert, it never
+// replaces an existing network. If Stellar cannot manage the Docker network, CreateIfMissing returns the reason.
+func (k *Keeper) CreateIfMissing(ctx context.Context, name string) (obstacle string, err error) {
+	spec := api.DockerNetworkSpec{Name: name, Network: name, External: true}
+	return submit(ctx, k, func(string) {}, func(ctx context.Context, progress func(string)) (string, error) {
 		defer k.Changed()
-		before := k.store.records()[s.Name]
-		_, decisions, h, err := k.evaluate(ctx, api.DockerConversion{Action: api.DockerManage, Networks: []api.DockerNetworkSpec{s}})
+		_, decisions, h, err := k.evaluate(ctx, api.DockerConversion{Action: api.DockerManage, Networks: []api.DockerNetworkSpec{spec}})
 		if api.CodeOf(err) == api.CodeInvalid {
-			return api.DockerNetworkStatus{Obstacle: cmp.Or(s.Obstacle, err.Error()), Changed: true}, nil
+			return err.Error(), nil
 		}
 		if err != nil {
-			return api.DockerNetworkStatus{}, err
+			return "", err
 		}
 		d := decisions[0]
 		if d.blocked.reason != "" {
-			return api.DockerNetworkStatus{}, api.Errorf(api.CodeConflict, "network %s cannot be replaced, because %s", s.Name, d.blocked.reason).WithHint(d.blocked.hint)
+			return "", api.Errorf(api.CodeConflict, "network %s cannot be replaced, because %s", name, d.blocked.reason).WithHint(d.blocked.hint)
 		}
-		status := api.DockerNetworkStatus{Outdated: d.replacement != nil && d.replacement.From.exists(), Subnet: predicted(decisions, h).networks[s.Name].subnet()}
-		// Create the network only if it is missing and Stellar can manage it. The client handles the other cases: it
-		// removes an outdated network, and it creates an ordinary Docker network if there is an obstacle.
-		if status.Outdated || d.record.Obstacle != "" {
+		wouldReplace := d.replacement != nil && d.replacement.From.exists()
+		if wouldReplace || d.record.Obstacle != "" {
 			d.replacement = nil
 		} else if d.replacement != nil {
 			d.replacement.Targets = d.replacement.Targets[:1]
 		}
 		_, _, err = k.apply(ctx, []decision{d}, h, progress)
-		status.Obstacle, status.Changed = cmp.Or(d.record.Obstacle, k.store.records()[s.Name].Obstacle), d.replacement != nil
-		if status.Obstacle != "" {
-			status.Subnet, status.Changed = netip.Prefix{}, status.Obstacle != before.Obstacle
-		}
-		return status, err
+		return cmp.Or(d.record.Obstacle, k.store.records()[name].Obstacle), err
 	})
 }
 

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/service/attachments/owned"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
@@ -330,11 +331,16 @@ func (b *bed) wantServices(want ...string) {
 	})
 }
 
-type twoNetworks struct{}
+type twoNetworks struct {
+	agent.DockerNetworks // The tests have no Docker containers.
+}
 
-func (twoNetworks) Names() []string            { return []string{"default", "other"} }
-func (twoNetworks) Admits(string, string) bool { return true }
-func (twoNetworks) Gone(netip.Addr) bool       { return false }
+func (twoNetworks) Names() []string                                  { return []string{"default", "other"} }
+func (twoNetworks) Admits(string, string) bool                       { return true }
+func (twoNetworks) Gone(netip.Addr) bool                             { return false }
+func (twoNetworks) Internal(string) bool                             { return false }
+func (twoNetworks) Fingerprints() map[string]string                  { return nil }
+func (twoNetworks) PlaceService(workload.Container) workload.Verdict { return workload.Placed }
 
 // fakeLeases implements agent.Leases. It never gives out an address twice, so a lost lease shows as a new address.
 type fakeLeases struct {

@@ -15,15 +15,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-var (
-	_ server.DockerNetworks  = (*Backend)(nil)
-	_ server.DockerConverter = (*Backend)(nil)
-)
-
-// SetDockerNetwork implements server.DockerNetworks.
-func (b *Backend) SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error) {
-	return b.Docker.Set(ctx, s)
-}
+var _ server.DockerConverter = (*Backend)(nil)
 
 // ConvertDocker implements server.DockerConverter.
 func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(string)) (api.DockerConversionResult, error) {
@@ -55,15 +47,15 @@ func (b *Backend) joinStandalone(ctx context.Context, p *Parts, n Network, s api
 	if err := b.Docker.ConnectIfUnmanageable(ctx, n.Name); err != nil {
 		return api.NetworkDetail{}, err
 	}
-	status, err := b.Docker.Set(ctx, api.DockerNetworkSpec{Name: n.Name, Network: n.Name, External: true})
+	obstacle, err := b.Docker.CreateIfMissing(ctx, n.Name)
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
 	d, err := b.detail(ctx, p, n.Name, followWait)
 	d.Notice = cmp.Or(p.Manager.dockerProblem(ctx, n.Name),
 		"`stellar docker connect` has already created "+n.Name+", so only this machine joins it; repeat the command on each other machine that needs the network")
-	if status.Obstacle != "" && !b.Docker.Connects(n.Name) {
-		d.Notice = "Docker's network " + n.Name + " does not reach other machines: " + status.Obstacle + "; type `stellar docker connect " + n.Name + "`"
+	if obstacle != "" && !b.Docker.Connects(n.Name) {
+		d.Notice = "Docker's network " + n.Name + " does not reach other machines: " + obstacle + "; type `stellar docker connect " + n.Name + "`"
 	}
 	return d, err
 }

@@ -16,10 +16,7 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-var (
-	_ server.Projects       = (*Backend)(nil)
-	_ server.ProjectChecker = (*Backend)(nil)
-)
+var _ server.Projects = (*Backend)(nil)
 
 const (
 	// usableTimeout bounds the wait until this node has programmed the networks of a project.
@@ -72,7 +69,7 @@ func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.Proj
 	return api.ProjectUp{}, err
 }
 
-// CheckProjects implements server.ProjectChecker. It decides by this node's replica.
+// CheckProjects implements server.Projects. It decides by this node's replica.
 func (b *Backend) CheckProjects(ctx context.Context, specs []api.ProjectSpec) error {
 	p, err := b.Parts()
 	if err != nil {

@@ -71,7 +71,7 @@ type addCheck = membership.AddCheck
 func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	r := b.collect(ctx)
 	for i, c := range r.Checks {
-		if c.State != api.OK { // Without a Problem, readers would search the Reason for a fix.
+		if c.State != api.OK {
 			r.Checks[i].Problem = cmp.Or(c.Problem, c.Reason)
 		}
 	}

@@ -62,9 +62,6 @@ const (
 	// NetworksChangePlacementProcedure is the fully-qualified name of the Networks's ChangePlacement
 	// RPC.
 	NetworksChangePlacementProcedure = "/stellar.v1.Networks/ChangePlacement"
-	// NetworksSetDockerNetworkProcedure is the fully-qualified name of the Networks's SetDockerNetwork
-	// RPC.
-	NetworksSetDockerNetworkProcedure = "/stellar.v1.Networks/SetDockerNetwork"
 	// DockerConvertProcedure is the fully-qualified name of the Docker's Convert RPC.
 	DockerConvertProcedure = "/stellar.v1.Docker/Convert"
 	// DockerConnectProcedure is the fully-qualified name of the Docker's Connect RPC.
@@ -98,8 +95,6 @@ type NetworksClient interface {
 	ListPlacements(context.Context, *v1.NetworksListPlacementsRequest) (*v1.NetworksListPlacementsResponse, error)
 	// ChangePlacement changes the services that this node has of a project. It needs no leader.
 	ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error)
-	// Makes a network of this node's Docker its part of a network, or records why it is none. Needs no leader.
-	SetDockerNetwork(context.Context, *v1.NetworksSetDockerNetworkRequest) (*v1.NetworksSetDockerNetworkResponse, error)
 }
 
 // NewNetworksClient constructs a client for the stellar.v1.Networks service. By default, it uses
@@ -191,31 +186,24 @@ func NewNetworksClient(httpClient connect.HTTPClient, baseURL string, opts ...co
 			connect.WithSchema(networksMethods.ByName("ChangePlacement")),
 			connect.WithClientOptions(opts...),
 		),
-		setDockerNetwork: connect.NewClient[v1.NetworksSetDockerNetworkRequest, v1.NetworksSetDockerNetworkResponse](
-			httpClient,
-			baseURL+NetworksSetDockerNetworkProcedure,
-			connect.WithSchema(networksMethods.ByName("SetDockerNetwork")),
-			connect.WithClientOptions(opts...),
-		),
 	}
 }
 
 // networksClient implements NetworksClient.
 type networksClient struct {
-	create           *connect.Client[v1.NetworksCreateRequest, v1.NetworksInspectResponse]
-	list             *connect.Client[v1.NetworksListRequest, v1.NetworksListResponse]
-	inspect          *connect.Client[v1.NetworksInspectRequest, v1.NetworksInspectResponse]
-	set              *connect.Client[v1.NetworksSetRequest, v1.NetworksInspectResponse]
-	remove           *connect.Client[v1.NetworksRemoveRequest, v1.NetworksRemoveResponse]
-	allow            *connect.Client[v1.NetworksAllowRequest, v1.NetworksInspectResponse]
-	deny             *connect.Client[v1.NetworksDenyRequest, v1.NetworksInspectResponse]
-	inForce          *connect.Client[v1.NetworksInForceRequest, v1.NetworksInForceResponse]
-	upProject        *connect.Client[v1.NetworksUpProjectRequest, v1.NetworksUpProjectResponse]
-	checkProjects    *connect.Client[v1.NetworksCheckProjectsRequest, v1.NetworksCheckProjectsResponse]
-	downProject      *connect.Client[v1.NetworksDownProjectRequest, v1.NetworksDownProjectResponse]
-	listPlacements   *connect.Client[v1.NetworksListPlacementsRequest, v1.NetworksListPlacementsResponse]
-	changePlacement  *connect.Client[v1.NetworksChangePlacementRequest, v1.NetworksChangePlacementResponse]
-	setDockerNetwork *connect.Client[v1.NetworksSetDockerNetworkRequest, v1.NetworksSetDockerNetworkResponse]
+	create          *connect.Client[v1.NetworksCreateRequest, v1.NetworksInspectResponse]
+	list            *connect.Client[v1.NetworksListRequest, v1.NetworksListResponse]
+	inspect         *connect.Client[v1.NetworksInspectRequest, v1.NetworksInspectResponse]
+	set             *connect.Client[v1.NetworksSetRequest, v1.NetworksInspectResponse]
+	remove          *connect.Client[v1.NetworksRemoveRequest, v1.NetworksRemoveResponse]
+	allow           *connect.Client[v1.NetworksAllowRequest, v1.NetworksInspectResponse]
+	deny            *connect.Client[v1.NetworksDenyRequest, v1.NetworksInspectResponse]
+	inForce         *connect.Client[v1.NetworksInForceRequest, v1.NetworksInForceResponse]
+	upProject       *connect.Client[v1.NetworksUpProjectRequest, v1.NetworksUpProjectResponse]
+	checkProjects   *connect.Client[v1.NetworksCheckProjectsRequest, v1.NetworksCheckProjectsResponse]
+	downProject     *connect.Client[v1.NetworksDownProjectRequest, v1.NetworksDownProjectResponse]
+	listPlacements  *connect.Client[v1.NetworksListPlacementsRequest, v1.NetworksListPlacementsResponse]
+	changePlacement *connect.Client[v1.NetworksChangePlacementRequest, v1.NetworksChangePlacementResponse]
 }
 
 // Create calls stellar.v1.Networks.Create.
@@ -335,15 +323,6 @@ func (c *networksClient) ChangePlacement(ctx context.Context, req *v1.NetworksCh
 	return nil, err
 }
 
-// SetDockerNetwork calls stellar.v1.Networks.SetDockerNetwork.
-func (c *networksClient) SetDockerNetwork(ctx context.Context, req *v1.NetworksSetDockerNetworkRequest) (*v1.NetworksSetDockerNetworkResponse, error) {
-	response, err := c.setDockerNetwork.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
 // NetworksHandler is an implementation of the stellar.v1.Networks service.
 type NetworksHandler interface {
 	// Create makes one. Each change returns when the nodes that answer follow it.
@@ -367,8 +346,6 @@ type NetworksHandler interface {
 	ListPlacements(context.Context, *v1.NetworksListPlacementsRequest) (*v1.NetworksListPlacementsResponse, error)
 	// ChangePlacement changes the services that this node has of a project. It needs no leader.
 	ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error)
-	// Makes a network of this node's Docker its part of a network, or records why it is none. Needs no leader.
-	SetDockerNetwork(context.Context, *v1.NetworksSetDockerNetworkRequest) (*v1.NetworksSetDockerNetworkResponse, error)
 }
 
 // NewNetworksHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -456,12 +433,6 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 		connect.WithSchema(networksMethods.ByName("ChangePlacement")),
 		connect.WithHandlerOptions(opts...),
 	)
-	networksSetDockerNetworkHandler := connect.NewUnaryHandlerSimple(
-		NetworksSetDockerNetworkProcedure,
-		svc.SetDockerNetwork,
-		connect.WithSchema(networksMethods.ByName("SetDockerNetwork")),
-		connect.WithHandlerOptions(opts...),
-	)
 	return "/stellar.v1.Networks/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case NetworksCreateProcedure:
@@ -490,8 +461,6 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 			networksListPlacementsHandler.ServeHTTP(w, r)
 		case NetworksChangePlacementProcedure:
 			networksChangePlacementHandler.ServeHTTP(w, r)
-		case NetworksSetDockerNetworkProcedure:
-			networksSetDockerNetworkHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -551,10 +520,6 @@ func (UnimplementedNetworksHandler) ListPlacements(context.Context, *v1.Networks
 
 func (UnimplementedNetworksHandler) ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.ChangePlacement is not implemented"))
-}
-
-func (UnimplementedNetworksHandler) SetDockerNetwork(context.Context, *v1.NetworksSetDockerNetworkRequest) (*v1.NetworksSetDockerNetworkResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.SetDockerNetwork is not implemented"))
 }
 
 // DockerClient is a client for the stellar.v1.Docker service.
