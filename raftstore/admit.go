@@ -13,10 +13,6 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// limitsLevel is the compatibility level (see ipam.Version.Level) that introduced size limits for the ipam tables. A
-// leader that runs an older release does not enforce them.
-const limitsLevel = 3
-
 // admission enforces the table limits under concurrent proposals, by counting the commands in flight as if they were
 // already applied. Lease commands bypass it.
 type admission struct {
@@ -114,20 +110,6 @@ func (s *Store) catchUpInTerm(ctx context.Context, r *raft.Raft) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("%w: %w", ErrBusy, err)
 	}
-	return err
-}
-
-// admitForOldLeader checks the limits against this node's replica if the leader runs a release that does not enforce them.
-func (s *Store) admitForOldLeader(r *raft.Raft, env ipam.Envelope) (err error) {
-	if !env.Grows() {
-		return nil
-	}
-	_, leader := s.leaderOf(r)
-	s.View(func(st *ipam.State) {
-		if n, ok := st.Node(nodeID(leader)); ok && n.Version.Level() < limitsLevel {
-			err = st.Admit(env.Commands...)
-		}
-	})
 	return err
 }
 

@@ -20,12 +20,12 @@ func setRecord(i int) ipam.Command {
 	return ipam.Set{Key: fmt.Sprint(ipam.SettingName, "r", i), Value: "192.0.2.1"}
 }
 
-// upgradedBed returns three voters whose programs enforce limits.
+// upgradedBed returns three voters that can read every command.
 func upgradedBed(t *testing.T) *bed {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	for _, n := range b.nodes {
-		b.commit(ipam.UpdateNode{Node: n.id, Version: ipam.Version(fmt.Sprintf("new (level %d)", max(ipam.Level, limitsLevel)))})
+		b.commit(ipam.UpdateNode{Node: n.id, Version: ipam.VersionOf("new")})
 	}
 	return b
 }

@@ -54,9 +54,6 @@ func (s *Store) propose(ctx context.Context, env ipam.Envelope) ([]ipam.Result, 
 	}
 	if r == nil || s.cfg.Forward != nil && r.State() != raft.Leader {
 		defer s.proposals.Done()
-		if err := s.admitForOldLeader(r, env); err != nil {
-			return nil, err
-		}
 		return s.forwardProposal(ctx, r, data)
 	}
 	a := s.apply(ctx, r, env, newEntry(data))

@@ -12,7 +12,7 @@ import (
 
 // clusterOf makes the state of a cluster of nodes a, b, c, …, each written as the address by which
 // all reach it, its address on its link, that link's name, and "hidden" or "old" (without a
-// tunnel). "level2" marks a node of the last release.
+// tunnel).
 func clusterOf(t *testing.T, nodes, settings []string) *ipam.State {
 	t.Helper()
 	id := func(i int) ipam.NodeID { return ipam.NodeID(strings.Repeat(string(rune('a'+i)), 32)) }
@@ -30,11 +30,7 @@ func clusterOf(t *testing.T, nodes, settings []string) *ipam.State {
 	do(ipam.InitCluster{ClusterID: strings.Repeat("0", 32), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/12"), SubnetBits: 22})
 	for i, text := range nodes {
 		f := strings.Fields(text)
-		version := ipam.VersionOf("1")
-		if slices.Contains(f, "level2") {
-			version = "1 (level 2)"
-		}
-		do(ipam.RegisterNode{Node: id(i), Name: string(rune('a' + i)), MachineID: string(rune('a' + i)), Address: f[0] + ":9640", Version: version, Mode: ipam.ModeBridge})
+		do(ipam.RegisterNode{Node: id(i), Name: string(rune('a' + i)), MachineID: string(rune('a' + i)), Address: f[0] + ":9640", Version: ipam.VersionOf("1"), Mode: ipam.ModeBridge})
 		do(ipam.ClaimSubnet{Node: id(i), Network: ipam.DefaultNetwork})
 		if f[len(f)-1] == "old" {
 			continue
@@ -96,7 +92,6 @@ func TestClusters(t *testing.T) {
 		{"encrypted on one switch", m{"192.0.2.1 192.0.2.1 a", "192.0.2.2 192.0.2.2 a"}, m{"encrypt=always"}, m{"ab tunnel 192.0.2.2:9640"}},
 		{"encrypted, and one has no WireGuard", m{"192.0.2.1 192.0.2.1 a", "192.0.2.2 old"}, m{"encrypt=always"}, m{"ab none", "ba none"}},
 		{"encrypted in one home", m{"192.0.2.1 192.0.2.1 a", "203.0.113.1 192.168.1.2 b hidden", "203.0.113.1 192.168.1.3 b hidden"}, m{"encrypt=always", "relay=a"}, m{"bc tunnel 192.168.1.3:9640", "ab tunnel"}},
-		{"encrypted in one home, one of the last release", m{"192.0.2.1 192.0.2.1 a", "203.0.113.1 192.168.1.2 b hidden", "203.0.113.1 192.168.1.3 b level2 hidden"}, m{"encrypt=always", "relay=a"}, m{"bc relay 192.0.2.1:9640"}},
 		{"encrypted behind one 1:1 NAT", m{"192.0.2.1 10.0.0.1 a", "192.0.2.2 10.0.0.2 a"}, m{"encrypt=always"}, m{"ab tunnel 10.0.0.2:9640 192.0.2.2:9640"}},
 		{"a cloud and a home, one of its machines without WireGuard", m{"192.0.2.1 192.0.2.1 a", "203.0.113.1 192.168.1.2 b hidden", "203.0.113.1 old"}, nil, m{"ab tunnel", "ac direct 203.0.113.1"}},
 	} {
@@ -150,7 +145,6 @@ func TestNeedsRelay(t *testing.T) {
 		{"one hidden node", []string{server, b}, always, false},
 		{"one home", []string{server, b, c}, nil, false},
 		{"one home, encrypted", []string{server, b, c}, always, false},
-		{"one home, encrypted, last release", []string{server, b, "203.0.113.1 192.168.1.3 b level2 hidden"}, always, true},
 		{"two homes", []string{server, b, c, "203.0.113.9 192.168.1.2 d hidden"}, nil, true},
 	} {
 		if got := NeedsRelay(clusterOf(t, tt.nodes, tt.settings)); got != tt.want {

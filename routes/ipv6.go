@@ -30,8 +30,6 @@ func (policy Policy) ipv6Between(a, b Side) IPv6Path {
 	policy.Encrypt = true
 	path, why := Between(a, b, policy)
 	switch {
-	case a.Legacy || b.Legacy:
-		path, why = NoPath, "the node's version of Stellar has no IPv6"
 	case a.NoIPv6 || b.NoIPv6:
 		path, why = NoPath, "the node's host has IPv6 disabled, or cannot set it up"
 	case !a.Tunnels || !b.Tunnels:

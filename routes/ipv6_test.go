@@ -38,7 +38,6 @@ func TestIPv6Paths(t *testing.T) {
 		{"one LAN", lan, nil, "", m{"direct tunnel"}, m{"true [" + b4 + " " + b6 + "]"}},
 		{"IPv6 disabled", lan, nil, "b", m{"direct none"}, m{"false [" + b4 + "]"}},
 		{"no WireGuard", m{lan[0], "192.0.2.2 old"}, nil, "", m{"direct none"}, nil},
-		{"older version", m{lan[0], lan[1] + " level2"}, nil, "", m{"direct none"}, m{"false [" + b4 + "]"}},
 		{"relay", homes, m{"relay=c"}, "", m{"relay relay", "tunnel tunnel"}, m{"false []", "true [" + c4 + " " + c6 + " " + b4 + " " + b6 + "]"}},
 		{"relay without IPv6", homes, m{"relay=c"}, "c", m{"relay none", "tunnel none"}, m{"false []", "true [" + c4 + " " + b4 + "]"}},
 		{"routers behind a NAT", homes, routers, "", m{"router relay", "tunnel tunnel"}, m{"false [" + b4 + "]", "true [" + c4 + " " + c6 + " " + b6 + "]"}},

@@ -34,8 +34,6 @@ type Side struct {
 	// Routed: the node names an infrastructure router. Those that do reach each other by
 	// their routers.
 	Routed bool
-	// Legacy: the node's program is below level 3. It dials no hidden node, not even on its LAN.
-	Legacy bool
 	// NoIPv6: the node's host has IPv6 disabled, or cannot set it up.
 	NoIPv6 bool
 	// Public: the node's address on its link is public, so strangers may share that link.
@@ -78,13 +76,13 @@ func Between(a, b Side, p Policy) (Path, string) {
 	case !tunnels:
 		// As before there were tunnels: it works if they are on one link after all.
 		return Direct, WhyNoTunnel
-	case a.LAN == b.LAN && !a.Legacy && !b.Legacy:
+	case a.LAN == b.LAN:
 		return Tunnel, whyEncrypted
 	case a.Hidden && b.Hidden && !p.Relay:
 		return NoPath, WhyNoRelay
 	case a.Hidden && b.Hidden:
 		return Relay, "neither can be called"
-	case a.LAN == b.LAN, a.Routed && b.Routed:
+	case a.Routed && b.Routed:
 		return Tunnel, whyEncrypted
 	}
 	return Tunnel, "not on one link"

@@ -11,7 +11,7 @@ func TestBetween(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	side := func() Side {
-		return Side{LAN: []string{"", "a", "b"}[r.IntN(3)], Tunnels: r.IntN(4) > 0, Hidden: r.IntN(3) == 0, Routed: r.IntN(2) == 0, Legacy: r.IntN(3) == 0, Public: r.IntN(2) == 0}
+		return Side{LAN: []string{"", "a", "b"}[r.IntN(3)], Tunnels: r.IntN(4) > 0, Hidden: r.IntN(3) == 0, Routed: r.IntN(2) == 0, Public: r.IntN(2) == 0}
 	}
 	for range 100_000 {
 		a, b, p := side(), side(), Policy{Encrypt: r.IntN(3) == 0, EncryptPublic: r.IntN(2) == 0, Relay: r.IntN(2) == 0}
@@ -25,8 +25,8 @@ func TestBetween(t *testing.T) {
 			t.Fatalf("%+v, %+v, %+v: %s on a public link", a, b, p, there)
 		case why == "":
 			t.Fatalf("%+v, %+v, %+v: %s for no reason", a, b, p, there)
-		case tunnelled && !(a.Tunnels && b.Tunnels), p.Encrypt && (there == Direct || there == Router), there == Router && !(a.Routed && b.Routed), there == Tunnel && a.Hidden && b.Hidden && (a.LAN != b.LAN || a.Legacy || b.Legacy),
-			there == Relay && a.LAN == b.LAN && !a.Legacy && !b.Legacy:
+		case tunnelled && !(a.Tunnels && b.Tunnels), p.Encrypt && (there == Direct || there == Router), there == Router && !(a.Routed && b.Routed), there == Tunnel && a.Hidden && b.Hidden && a.LAN != b.LAN,
+			there == Relay && a.LAN == b.LAN:
 			t.Fatalf("%+v, %+v, %+v: %s", a, b, p, there)
 		}
 	}

@@ -81,7 +81,7 @@ func (policy Policy) TunnelPeers(s *ipam.State, self ipam.NodeID) (peers []tunne
 		path, _ := Between(own, other, policy)
 		sameLAN := own.LAN == other.LAN
 		p := tunnel.Peer{Node: m.Name, Key: f.Key, At: endpoints(m, f, sameLAN), Used: path == Tunnel, Behind: own.Hidden && !sameLAN}
-		p.Redials = other.Hidden && !other.Legacy && !sameLAN
+		p.Redials = other.Hidden && !sameLAN
 		for sub := range s.SubnetsOf(m.ID) {
 			p.Subnets = append(p.Subnets, sub.Prefix)
 		}
@@ -140,9 +140,6 @@ func endpoints(m ipam.Node, f ipam.Facts, sameLAN bool) (at []netip.AddrPort) {
 	return at
 }
 
-// lanTunnelLevel is the first level whose nodes dial hidden nodes of their LAN, and redial.
-const lanTunnelLevel = 3
-
 // SideOf returns what the paths of a node depend on, as the argument of Between.
 func SideOf(s *ipam.State, id ipam.NodeID) Side {
 	m, _ := s.Node(id)
@@ -150,7 +147,7 @@ func SideOf(s *ipam.State, id ipam.NodeID) Side {
 	router, _ := s.RouterOf(id)
 	return Side{
 		LAN: f.LAN, Tunnels: f.Key != [32]byte{}, Hidden: f.Hidden, Routed: router.IsValid(),
-		Legacy: m.Version.Level() < lanTunnelLevel, NoIPv6: f.NoIPv6, Public: isPublic(s.LinkOf(m)),
+		NoIPv6: f.NoIPv6, Public: isPublic(s.LinkOf(m)),
 	}
 }
 

@@ -127,8 +127,8 @@ type JoinRequest struct {
 	Certificate, Proof []byte
 	From               netip.Addr // that it calls from, when a member passes the request on
 	InUse              []InUse    // whom its host speaks with by its default route
-	// Callback is what the joiner's port says to whoever connects before there is an answer;
-	// empty: an older version, whose port is believed in.
+	// Callback is what the joiner's port says to whoever connects before there is an answer.
+	// It is empty if the joiner has no TCP port to call.
 	Callback []byte
 	// Hidden: the leader has called in vain. Never on the wire.
 	Hidden bool

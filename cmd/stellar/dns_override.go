@@ -26,7 +26,9 @@ func (n recordNotice) hasNetwork(name string) bool {
 func (n recordNotice) print(stderr io.Writer) {
 	name, target := n.record.PublicName(), n.record.Value()
 	if !n.record.Override {
-		explainPlainRecord(name, n.hasNetwork(zone.LastLabel(name)), stderr)
+		if strings.Count(name, ".") > 1 { // The usual form NAME.NETWORK needs no explanation.
+			fmt.Fprintf(stderr, "%s is a name in the network %s, so it overrides no public name.\n", name, zone.LastLabel(name))
+		}
 		return
 	}
 	if target == name {
@@ -46,17 +48,6 @@ func (n recordNotice) print(stderr io.Writer) {
 		fmt.Fprintf(stderr, "The cluster has no network %s, so the target %s is looked up as a public name.\n", network, target)
 	case n.hasNetwork(network):
 		explainTargetNetwork(network, n.grants, stderr)
-	}
-}
-
-// explainPlainRecord says why a record overrides no public name. It says nothing for the usual form NAME.NETWORK.
-func explainPlainRecord(name string, endsWithNetwork bool, stderr io.Writer) {
-	switch {
-	case !endsWithNetwork:
-		fmt.Fprintf(stderr, "warning: %s keeps its public address, because a node runs an older release. "+
-			"Upgrade the nodes that `stellar node ls` shows with an older version, and repeat this command.\n", name)
-	case strings.Count(name, ".") > 1:
-		fmt.Fprintf(stderr, "%s is a name in the network %s, so it overrides no public name.\n", name, zone.LastLabel(name))
 	}
 }
 

@@ -110,19 +110,15 @@ func (c *checkProbes) run(ctx context.Context, peers []check.Peer) []check.Probe
 	return results
 }
 
-// endpointIn returns a node's probe endpoint in the given network. Earlier releases leave the network's name empty,
-// which means the default network.
+// endpointIn returns a node's probe endpoint in the given network.
 func endpointIn(n api.ConnectivityNode, network string) (api.ConnectivityEndpoint, bool) {
 	for _, e := range n.Endpoints {
-		if cmp.Or(e.Network, ipam.DefaultNetwork) == network {
+		if e.Network == network {
 			return e, true
 		}
 	}
 	return api.ConnectivityEndpoint{}, false
 }
-
-// probeLevel is the lowest ipam.Level at which every node can provide temporary endpoints for a check.
-const probeLevel = 4
 
 // requestTargets asks the peers to create temporary endpoints, and returns them. The endpoints exist until the caller
 // calls release.
@@ -130,7 +126,6 @@ func (c *checkProbes) requestTargets(ctx context.Context, peers []check.Peer) (n
 	var members []ipam.Node
 	c.p.View(func(s *ipam.State) { members = slices.Collect(s.Nodes()) })
 	var testers []tester
-	older := map[string]bool{}
 	for _, q := range peers {
 		i := slices.IndexFunc(members, func(m ipam.Node) bool { return m.Name == q.Name && !m.Removed })
 		switch {
@@ -138,7 +133,6 @@ func (c *checkProbes) requestTargets(ctx context.Context, peers []check.Peer) (n
 		case !q.Asked:
 			c.unsent = append(c.unsent, check.Unsent{Peer: q.Name, Reason: "it or this node has no address"})
 		default:
-			older[q.Name] = members[i].Version.Level() < probeLevel
 			testers = append(testers, c.targetProvider(q.Name, c.p.RelayTo(ctx, members[i].ID, members[i].Address)))
 		}
 	}
@@ -152,7 +146,7 @@ func (c *checkProbes) requestTargets(ctx context.Context, peers []check.Peer) (n
 		l := b.loan(i)
 		if l.ID == "" || l.Node.Error != "" {
 			c.unsent = append(c.unsent, check.Unsent{
-				Peer: l.Node.Node, Reason: cmp.Or(l.Node.Error, fmt.Sprintf("no answer within %s", nowTimeout)), Excused: older[l.Node.Node] && l.Node.Error != "",
+				Peer: l.Node.Node, Reason: cmp.Or(l.Node.Error, fmt.Sprintf("no answer within %s", nowTimeout)),
 			})
 		}
 		nodes = append(nodes, l.Node)

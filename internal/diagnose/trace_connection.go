@@ -62,7 +62,7 @@ func connectionHop(node string, port uint16, side api.TraceSide, err error) api.
 	case err != nil:
 		return trace.NoConnection(node, port, err.Error())
 	case side.Port == nil:
-		return trace.NoConnection(node, port, "the agent of node "+node+" is too old to test a port, and needs an upgrade")
+		return trace.NoConnection(node, port, "the agent of node "+node+" has sent no result")
 	}
 	return *side.Port
 }

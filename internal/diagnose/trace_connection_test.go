@@ -17,13 +17,12 @@ func TestParseTCPPort(t *testing.T) {
 	}
 }
 
-// TestOlderPeerIgnoresPort checks that the port is reported as untested if the peer runs an older release. Such a peer
-// ignores the request to connect and returns only ping results.
-func TestOlderPeerIgnoresPort(t *testing.T) {
+// TestAnswerWithoutPort checks that the port is reported as untested if the peer returns only ping results.
+func TestAnswerWithoutPort(t *testing.T) {
 	t.Parallel()
 	answer := api.TraceSide{Leave: []api.TraceHop{{State: api.TraceOK}}, Probe: &api.TraceProbe{Sent: 20, Received: 20}}
 	listens := &api.TraceHop{State: api.TraceOK}
-	if got := trace.WithConnection(api.Trace{}, connectionHop("home", 80, answer, nil), listens, nil); !strings.Contains(got.Unjudged, "too old") {
+	if got := trace.WithConnection(api.Trace{}, connectionHop("home", 80, answer, nil), listens, nil); !strings.Contains(got.Unjudged, "no result") {
 		t.Errorf("the trace is %+v", got)
 	}
 }

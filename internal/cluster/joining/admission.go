@@ -50,8 +50,7 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 	joinedBy := false // whether the member used the same key in an earlier join
 	a.member.Store.View(func(s *ipam.State) {
 		if c, _ := s.Cluster(); j.command.Version.Level() < c.Level {
-			j.result.Err = api.Errorf(api.CodeConflict, "version %s of Stellar is too old for this cluster", j.command.Version).
-				WithHint("install the cluster's version on the joining machine; `stellar node ls` shows the versions")
+			j.result.Err = errOldJoiner(j.command.Version)
 			return
 		}
 		j.command.HostRanges = reservable(s, r.HostRanges)
@@ -91,6 +90,12 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 	}
 	j.follow, err = a.toFollow(r, j.command.Role)
 	return j, err
+}
+
+// errOldJoiner returns the error for a machine whose program cannot work with this cluster.
+func errOldJoiner(version ipam.Version) error {
+	return api.Errorf(api.CodeConflict, "version %s of Stellar is too old for this cluster", version).
+		WithHint("install the cluster's version on the joining machine; `stellar node ls` shows the versions")
 }
 
 // errNameTaken returns the error for a name that another member has. This happens when a machine was reinstalled, or

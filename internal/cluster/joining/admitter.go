@@ -55,6 +55,10 @@ func (a *Admitter) Join(ctx context.Context, r peerapi.JoinRequest) (peerapi.Joi
 	if err := a.checkToken(r, false); err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
+	// A new cluster's state has a low level, so the comparison in evaluate alone would admit such a machine.
+	if version := ipam.Version(r.Version); version.Level() < membership.OldestLevel {
+		return peerapi.JoinAnswer{}, errOldJoiner(version)
+	}
 	if !a.member.Leads() {
 		if _, passedOn := peerapi.CallerOf(ctx); passedOn {
 			return peerapi.JoinAnswer{}, api.Errorf(api.CodeNoLeader, "this node is not the leader")

@@ -37,7 +37,7 @@ func testAdmittedMode(t *testing.T) {
 }
 
 // TestJoinWithAWrongClock: more than ten minutes off is refused, either way, and the
-// token is as good as before.
+// token is as good as before. The same holds for a program below membership.OldestLevel.
 func TestJoinWithAWrongClock(t *testing.T) { lone.Simulate(t, testJoinWithAWrongClock) }
 
 func testJoinWithAWrongClock(t *testing.T) {
@@ -69,10 +69,11 @@ func testJoinWithAWrongClock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	version, router := ipam.VersionOf("new"), false
 	join := func(off time.Duration) error {
 		_, err := p.Join(t.Context(), peerapi.JoinRequest{
 			TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: id.Node, Name: id.Name,
-			Address: "192.0.2.2:9640", Mode: ipam.ModeBridge, Time: time.Now().Add(off),
+			Address: "192.0.2.2:9640", Mode: ipam.ModeBridge, Time: time.Now().Add(off), Version: string(version), Router: router,
 		})
 		return err
 	}
@@ -81,6 +82,14 @@ func testJoinWithAWrongClock(t *testing.T) {
 			t.Errorf("off by %s: %v", off, err)
 		}
 	}
+	for _, router = range []bool{true, false} {
+		for _, version = range []ipam.Version{"v1", "v1 (level 7)"} {
+			if err := join(0); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), "version v1 of Stellar is too old") {
+				t.Errorf("%s, router %t: %v", string(version), router, err)
+			}
+		}
+	}
+	version = "v1 (level 8)"
 	p.Store.View(func(s *ipam.State) {
 		if k, ok := s.Token(token.ID); !ok || k.Used() {
 			t.Errorf("token %+v", k)

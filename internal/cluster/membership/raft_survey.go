@@ -75,8 +75,6 @@ func mergeReports(peers []api.RaftPeer, reports map[string]api.RaftStats, led bo
 			p.State, p.LastContact, p.TrailsLeaderBy = report.State, report.LastContact, int64(longestLog-report.LastIndex)
 		case !led:
 			p.State, p.LastContact, p.TrailsLeaderBy = api.RaftSilent, -1, -1
-		case answered && p.LastContact < 0: // An older leader does not report the last contact.
-			p.LastContact = report.LastContact
 		}
 	}
 	return peers

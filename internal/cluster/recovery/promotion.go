@@ -60,7 +60,7 @@ func (w *Watcher) stepBack(ctx context.Context, leader *peerapi.Client) error {
 			return nil, err
 		}
 		if granted, err := pki.IdentityOf(leaf); err != nil || granted.Raft {
-			return nil, errors.New("the leader is too old to undo a promotion: upgrade the leader")
+			return nil, errors.New("the leader has not granted a certificate without Raft")
 		}
 		return chain[0], nil
 	})

@@ -23,7 +23,7 @@ type Unsent struct {
 	Peer   string // the node that provided no probe endpoint, or "" if the cause is on this node
 	Reason string
 	// Excused suppresses the finding. It is set if probes cannot be expected to work, for example because the host is
-	// in no cluster or the peer runs an earlier release.
+	// in no cluster.
 	Excused bool
 }
 

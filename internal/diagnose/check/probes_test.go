@@ -77,11 +77,11 @@ func TestUnsentProbes(t *testing.T) {
 		change func(*Facts)
 		want   []string
 	}{
-		"on this node":       {Unsent{}, func(*Facts) {}, []string{cause.NotProbed}},
-		"to a peer":          {Unsent{Peer: "b"}, func(*Facts) {}, []string{cause.NotProbed}},
-		"an earlier release": {Unsent{Peer: "b", Excused: true}, func(*Facts) {}, nil},
-		"beside a warning":   {Unsent{}, func(f *Facts) { f.Machine.Ptrace = "denied" }, []string{cause.Ptrace, cause.NotProbed}},
-		"beside an error":    {Unsent{}, func(f *Facts) { f.Forwarding["eth0"] = false }, []string{cause.Forwarding}},
+		"on this node":     {Unsent{}, func(*Facts) {}, []string{cause.NotProbed}},
+		"to a peer":        {Unsent{Peer: "b"}, func(*Facts) {}, []string{cause.NotProbed}},
+		"excused":          {Unsent{Excused: true}, func(*Facts) {}, nil},
+		"beside a warning": {Unsent{}, func(f *Facts) { f.Machine.Ptrace = "denied" }, []string{cause.Ptrace, cause.NotProbed}},
+		"beside an error":  {Unsent{}, func(f *Facts) { f.Forwarding["eth0"] = false }, []string{cause.Forwarding}},
 	} {
 		f := healthy()
 		f.Unsent = []Unsent{tt.unsent}

@@ -18,9 +18,6 @@ import (
 // addressTimeout limits one request for the exit node's addresses.
 const addressTimeout = 5 * time.Second
 
-// addressesLevel is the first level whose agents answer that request. Older agents would log a warning for each request.
-const addressesLevel = 7
-
 // exitAddresses holds the public addresses that an exit node has reported.
 type exitAddresses struct {
 	Of    Gateway      `json:"of"`
@@ -52,7 +49,7 @@ func (k *Keeper) fetchAddresses(ctx context.Context, gateway Gateway) {
 	}
 	var node ipam.Node
 	src.Cluster.Read(func(v replica.View) { node, _ = v.NodeByName(gateway.Name) })
-	if node.Version.Level() < addressesLevel {
+	if node.ID == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, addressTimeout)

@@ -3,12 +3,10 @@ package networks
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore"
 )
 
 // hasRouter reports whether the cluster has an infrastructure router, whose purpose may be to let the LAN reach containers.
@@ -20,38 +18,6 @@ func hasRouter(s *ipam.State) bool {
 		}
 	}
 	return false
-}
-
-// proposeUpProject submits c to Raft, to create or join a compose project's networks.
-//
-// If c.Closed is set, new networks start with --allow-from none. A cluster with an old member rejects that field. The
-// function then creates the networks without it, and sets --allow-from none separately before any container is
-// attached. Only servers may change --allow-from. On other nodes the new networks therefore stay open, and the result
-// has a warning for each.
-func proposeUpProject(ctx context.Context, m Members, c ipam.UpProject) (notices []string, err error) {
-	if err := m.Propose(ctx, c); !c.Closed || !errors.Is(err, raftstore.ErrOldMember) {
-		return nil, err
-	}
-	var created []string
-	m.View(func(s *ipam.State) {
-		for _, want := range c.Networks {
-			n, exists := s.Network(want.Name)
-			isNew := !exists || n.Definition(s.Access(n.Name)).Subnet != want.Subnet
-			if isNew && !want.Internal {
-				created = append(created, want.Name)
-			}
-		}
-	})
-	c.Closed = false
-	if err := m.Propose(ctx, c); err != nil {
-		return nil, err
-	}
-	for _, name := range created {
-		if err := m.Propose(ctx, ipam.SetNetwork{Name: name, AllowFrom: ipam.AllowNone}); err != nil {
-			notices = append(notices, openToLANNotice(name))
-		}
-	}
-	return notices, nil
 }
 
 func openToLANNotice(network string) string {
@@ -91,20 +57,14 @@ func (n Network) exposureNotice() string {
 		n.Name, cmp.Or(n.AllowFrom, ipam.AllowAny), setCommand(n.Name, ipam.AllowNone))
 }
 
-// proposeCreate proposes c, and gives a new network --allow-from none unless c names its sources. If a member is
-// too old for that option, it creates an unrestricted network and returns a notice.
-func proposeCreate(ctx context.Context, m Members, c ipam.CreateNetwork) (notice string, err error) {
+// proposeCreate proposes c, and gives a new network --allow-from none unless c names its sources.
+func proposeCreate(ctx context.Context, m Members, c ipam.CreateNetwork) error {
 	exists := false
 	m.View(func(s *ipam.State) { _, exists = s.Network(c.Name) })
-	if c.AllowFrom != "" || exists {
-		return "", m.Propose(ctx, c)
+	if c.AllowFrom == "" && !exists {
+		c.AllowFrom = ipam.AllowNone
 	}
-	restricted := c
-	restricted.AllowFrom = ipam.AllowNone
-	if err := m.Propose(ctx, restricted); !errors.Is(err, raftstore.ErrOldMember) {
-		return "", err
-	}
-	return oldMemberNotice(c.Name), m.Propose(ctx, c)
+	return m.Propose(ctx, c)
 }
 
 // proposeSet submits a change of a network's settings to Raft.
@@ -114,29 +74,20 @@ func proposeCreate(ctx context.Context, m Members, c ipam.CreateNetwork) (notice
 // user what happened to --allow-from.
 func proposeSet(ctx context.Context, m Members, c ipam.SetNetwork) (notice string, err error) {
 	if c.AllowFrom != "" || c.Internal == nil {
-		return "", proposeChanges(ctx, m, c)
+		return "", m.Propose(ctx, c)
 	}
 	var sources ipam.AllowFrom
 	var wasInternal bool
 	m.View(func(s *ipam.State) { sources, wasInternal = s.AllowFrom(c.Name), s.Access(c.Name).Internal })
 	switch internal := *c.Internal; {
 	case internal && !wasInternal && sources != ipam.AllowNone:
-		closed := c
-		closed.AllowFrom = ipam.AllowNone
-		if err := proposeChanges(ctx, m, closed); !errors.Is(err, raftstore.ErrOldMember) {
-			return fmt.Sprintf("An internal network accepts no connections from outside the cluster: --allow-from is now none. To allow them again: %s",
-				setCommand(c.Name, sources)), err
-		}
-		notice = oldMemberNotice(c.Name)
+		c.AllowFrom = ipam.AllowNone
+		notice = "An internal network accepts no connections from outside the cluster: --allow-from is now none. To allow them again: " +
+			setCommand(c.Name, sources)
 	case internal && sources != ipam.AllowNone:
 		notice = fmt.Sprintf("--allow-from stays %s. To refuse connections from outside the cluster: %s", sources, setCommand(c.Name, ipam.AllowNone))
 	}
-	return notice, proposeChanges(ctx, m, c)
-}
-
-func oldMemberNotice(network string) string {
-	return fmt.Sprintf("Network %s accepts connections from any source: a node is too old for --allow-from (`stellar node ls` shows the versions). After the upgrade, run: %s",
-		network, setCommand(network, ipam.AllowNone))
+	return notice, m.Propose(ctx, c)
 }
 
 func setCommand(network string, a ipam.AllowFrom) string {

@@ -104,14 +104,13 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 	if s.Exit == "" {
 		exitNotices = p.keptExitNotices(s.Name)
 	}
-	notice, err := b.create(ctx, p, c)
-	if err != nil {
+	if err := b.create(ctx, p, c); err != nil {
 		return api.NetworkDetail{}, explain(err, c.Name)
 	}
 	d, err := b.detail(ctx, p, s.Name, followWait)
-	if d.Notice = notice; s.Docker && err == nil {
+	if s.Docker && err == nil {
 		problem := p.Manager.dockerProblem(ctx, s.Name) // this node's Docker may take longer than followWait
-		d.Notice = cmp.Or(notice, problem, dockerNotice(d.Members))
+		d.Notice = cmp.Or(problem, dockerNotice(d.Members))
 	}
 	d.Notice = joinNotices(append(exitNotices, d.Notice)...)
 	return d, err
@@ -129,7 +128,7 @@ func dockerNotice(members []api.NetworkNode) string {
 
 // create places a network and proposes it. If another node has taken the chosen prefix
 // meanwhile, it chooses again.
-func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (notice string, err error) {
+func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (err error) {
 	p.View(func(s *ipam.State) {
 		switch n, exists := s.Network(c.Name); {
 		case !exists:
@@ -139,21 +138,21 @@ func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (n
 		}
 	})
 	if err != nil {
-		return "", err
+		return err
 	}
 	b.creating.Lock()
 	defer b.creating.Unlock()
 	for attempt := 1; ; attempt++ {
 		placed := c
 		if err := p.place(ctx, &placed); err != nil {
-			return "", err
+			return err
 		}
 		if err := checkForDocker(placed); err != nil {
-			return "", err
+			return err
 		}
-		notice, err = proposeCreate(ctx, p, placed)
+		err = proposeCreate(ctx, p, placed)
 		if c.Prefix.IsValid() || !errors.Is(err, ipam.ErrPrefixInUse) || attempt == maxPlacements {
-			return notice, err
+			return err
 		}
 	}
 }

@@ -32,7 +32,7 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 	switch {
 	case c.Exit == nil:
 	case *c.Exit == "" && !p.hasNetwork(c.Name): // A removed network leaves its exit behind.
-		return api.NetworkDetail{Network: api.Network{Name: c.Name}}, explain(proposeChanges(ctx, p, ipam.SetNetwork{Name: c.Name, Exit: c.Exit}), c.Name)
+		return api.NetworkDetail{Network: api.Network{Name: c.Name}}, explain(p.Propose(ctx, ipam.SetNetwork{Name: c.Name, Exit: c.Exit}), c.Name)
 	case !p.hasNetwork(c.Name):
 		return api.NetworkDetail{}, explain(fmt.Errorf("%.64s: %w", c.Name, ipam.ErrNetworkNotFound), c.Name)
 	default:
@@ -63,37 +63,6 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 	d, err := b.detail(ctx, p, c.Name, followWait)
 	d.Notice = joinNotices(append(exitNotices, notice)...)
 	return d, err
-}
-
-// proposeChanges proposes c without the fields that only repeat a default. Each of these fields would raise the cluster's
-// level for good, and so bar the way back to an earlier release.
-func proposeChanges(ctx context.Context, m Members, c ipam.SetNetwork) error {
-	var first, second ipam.SetNetwork
-	m.View(func(s *ipam.State) { first = withoutRepeatedDefaults(s, c) })
-	if err := m.Propose(ctx, first); err != nil || first == c {
-		return err
-	}
-	// The replica may have been out of date before the proposal. It is current now.
-	m.View(func(s *ipam.State) { second = withoutRepeatedDefaults(s, c) })
-	omittedExit, omittedDiscovery := first.Exit == nil && second.Exit != nil, first.Discovery == nil && second.Discovery != nil
-	omittedSources := first.AllowFrom == "" && second.AllowFrom != ""
-	if omittedExit || omittedDiscovery || omittedSources {
-		return m.Propose(ctx, second)
-	}
-	return nil
-}
-
-func withoutRepeatedDefaults(s *ipam.State, c ipam.SetNetwork) ipam.SetNetwork {
-	if c.Exit != nil && *c.Exit == "" && s.Exit(c.Name) == "" {
-		c.Exit = nil
-	}
-	if c.Discovery != nil && !*c.Discovery && !s.Discovery(c.Name) {
-		c.Discovery = nil
-	}
-	if c.AllowFrom == ipam.AllowAny && s.AllowFrom(c.Name) == ipam.AllowAny {
-		c.AllowFrom = ""
-	}
-	return c
 }
 
 // addPrefix gives a network one more prefix.

@@ -46,9 +46,6 @@ func (r exitRequest) review() (notices []string, err error) {
 	if exit.ID == "" {
 		return nil, r.refuseUnknownNode()
 	}
-	if err := r.refuseOlderMembers(); err != nil {
-		return nil, err
-	}
 	for _, m := range r.machines.Machines {
 		if m.ID == exit.ID || !r.involves(m) {
 			continue
@@ -83,22 +80,6 @@ func (r exitRequest) refuseUnknownNode() error {
 		return api.Errorf(api.CodeConflict, "node %s runs no containers, so it cannot be an exit", r.Node).WithHint(hint)
 	}
 	return api.Errorf(api.CodeNotFound, "no node %s", input.Quote(r.Node)).WithHint(hint)
-}
-
-// refuseOlderMembers returns an error if a member does not know exits. Unlike Raft's own check, it also covers a member
-// that has been silent for long, whose containers may still run.
-func (r exitRequest) refuseOlderMembers() error {
-	var older []string
-	for _, m := range r.machines.Machines {
-		if n, _ := r.state.Node(m.ID); n.Version.Level() < ipam.ExitLevel {
-			older = append(older, fmt.Sprintf("%s (version %s)", n.Name, n.Version))
-		}
-	}
-	if len(older) == 0 {
-		return nil
-	}
-	return api.Errorf(api.CodeConflict, "a member is too old for --exit: %s", strings.Join(older, ", ")).
-		WithHint("upgrade Stellar on that node; if the node is permanently gone: `stellar node rm NAME --force --dead`")
 }
 
 // refusePath returns an error unless m reaches the exit node by a tunnel.

@@ -49,10 +49,6 @@ func TestReviewExit(t *testing.T) {
 		add := ipam.AddPortForward{ListenPort: ipam.ListenPort{Node: node, Protocol: ipam.ProtocolTCP, Port: 25, Count: 1}, Network: "mail", Target: "smtp", TargetPort: 25}
 		return ipam.AddPinnedPortForward{Add: add, Pin: ipam.PortTarget{Node: "home", Name: "smtp", Namespace: ipam.DefaultNamespace}}
 	}
-	older := []ipam.Command{
-		ipam.RegisterNode{Node: exitNodeID(5), Name: "attic", Mode: ipam.ModeBridge, Version: "1.0 (level 5)"},
-		ipam.ClaimSubnet{Node: exitNodeID(5), Network: ipam.DefaultNetwork},
-	}
 	for _, c := range []struct {
 		name            string
 		before          []ipam.Command
@@ -63,7 +59,6 @@ func TestReviewExit(t *testing.T) {
 		{name: "the network's only node", network: "mail", node: "home"},
 		{name: "a new network", network: "new", node: "server"},
 		{name: "an unknown node", network: "mail", node: "servr", refusal: `no node "servr"`},
-		{name: "an older member", before: older, network: "mail", node: "server", refusal: "too old for --exit: attic (version 1.0)"},
 		{name: "a direct path", network: "mail", node: "nas", refusal: "stellar cluster set encrypt=always"},
 		{name: "a direct path of a new network", network: "new", node: "home", refusal: `from node nas to node home is "direct"`},
 		{name: "an encrypted link", before: []ipam.Command{ipam.Set{Key: ipam.SettingEncrypt, Value: ipam.EncryptAlways}}, network: "mail", node: "nas"},

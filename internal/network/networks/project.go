@@ -26,8 +26,6 @@ const (
 	releasePoll    = 10 * time.Millisecond
 	// undoTimeout limits the time spent on leaving the networks after UpProject has failed.
 	undoTimeout = 3 * time.Second
-	// formerSubnetLevel is the ipam.Level that introduced UpProject.Former.
-	formerSubnetLevel = 4
 )
 
 // UpProject implements server.Projects. It needs no leader if the saved plan shows that this node already has the networks,
@@ -45,11 +43,9 @@ func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.Proj
 	up, changed := compareProject(before, c)
 	if len(changed) > 0 {
 		c.Closed = true
-		var notices []string
-		if notices, err = p.proposeUp(ctx, c, before, changed); err != nil && ctx.Err() == nil {
+		if err = p.proposeUp(ctx, c, before, changed); err != nil && ctx.Err() == nil {
 			return api.ProjectUp{}, explainProject(err)
 		}
-		up.Notices = append(up.Notices, notices...)
 	}
 	if err == nil {
 		err = p.Manager.awaitUsable(ctx, c.Networks)
@@ -139,9 +135,7 @@ func compareProject(plan Plan, c ipam.UpProject) (up api.ProjectUp, changed []ip
 func (p *Parts) prepareUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) (ipam.UpProject, error) {
 	var clusterRange netip.Prefix
 	var self ipam.Node
-	var cluster ipam.Cluster
 	p.View(func(s *ipam.State) {
-		cluster, _ = s.Cluster()
 		clusterRange = s.Default().Prefix
 		self, _ = s.Node(c.Node)
 	})
@@ -171,32 +165,30 @@ func (p *Parts) prepareUp(ctx context.Context, c ipam.UpProject, plan Plan, chan
 			c.HostRanges = append(c.HostRanges, r)
 		}
 	}
-	if cluster.Level >= formerSubnetLevel { // Older members cannot decode the field Former.
-		c.Former = map[string]netip.Prefix{}
-		for _, k := range p.Manager.Projects().Former {
-			c.Former[k.Network] = k.Prefix
-		}
+	c.Former = map[string]netip.Prefix{}
+	for _, k := range p.Manager.Projects().Former {
+		c.Former[k.Network] = k.Prefix
 	}
 	return c, nil
 }
 
 // proposeUp validates c and submits it to Raft, so that this node creates or joins the project's networks.
-func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) (notices []string, err error) {
+func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) (err error) {
 	if c, err = p.prepareUp(ctx, c, plan, changed); err != nil {
-		return nil, err
+		return err
 	}
-	notices, err = proposeUpProject(ctx, p, c)
+	err = p.Propose(ctx, c)
 	if errors.Is(err, ipam.ErrProjectElsewhere) && p.Manager.runsNowhereElse(c.Project) {
 		c.Join = true
-		notices, err = proposeUpProject(ctx, p, c)
+		err = p.Propose(ctx, c)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, n := range changed {
 		p.Manager.confirmHeld(n.Name)
 	}
-	return notices, nil
+	return nil
 }
 
 const (

@@ -46,7 +46,7 @@ type testNode struct {
 
 func nodeID(name string) ipam.NodeID { return ipam.NodeID(strings.Repeat(name, 32)) }
 
-func newTestNodes(t *testing.T, version ipam.Version) (a, b *testNode) {
+func newTestNodes(t *testing.T) (a, b *testNode) {
 	create := func(name string) *testNode {
 		n := &testNode{t: t, state: ipam.New(), cfg: Config{
 			Node: nodeID(name), Name: name, RunDir: t.TempDir(), DataDir: t.TempDir(), Listeners: noStore{}, Logger: slog.New(slog.DiscardHandler),
@@ -55,7 +55,7 @@ func newTestNodes(t *testing.T, version ipam.Version) (a, b *testNode) {
 		n.keeper.Store(New(n.cfg))
 		n.apply(ipam.InitCluster{ClusterID: strings.Repeat("c", 32), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("10.1.0.0/16"), SubnetBits: 24})
 		for _, member := range []string{"a", "b"} {
-			n.apply(ipam.RegisterNode{Node: nodeID(member), Name: member, Version: version, Mode: ipam.ModeBridge, Role: ipam.RoleServer})
+			n.apply(ipam.RegisterNode{Node: nodeID(member), Name: member, Mode: ipam.ModeBridge, Role: ipam.RoleServer})
 			n.apply(ipam.ClaimSubnet{Node: nodeID(member), Network: ipam.DefaultNetwork})
 		}
 		return n
@@ -129,7 +129,7 @@ func (n *testNode) warns(text string) {
 
 func TestNoPartialList(t *testing.T) {
 	t.Parallel()
-	a, b := newTestNodes(t, ipam.VersionOf("new"))
+	a, b := newTestNodes(t)
 	for _, n := range []*testNode{a, b} {
 		n.switchOn()
 		n.start()
@@ -158,7 +158,7 @@ func TestNoPartialList(t *testing.T) {
 
 func TestSenderDecides(t *testing.T) {
 	t.Parallel()
-	a, b := newTestNodes(t, ipam.VersionOf("new"))
+	a, b := newTestNodes(t)
 	b.start()
 	b.connect(running("web", "10.1.1.2"))
 	a.switchOn()
@@ -172,18 +172,9 @@ func TestSenderDecides(t *testing.T) {
 	}
 }
 
-func TestOldMember(t *testing.T) {
-	t.Parallel()
-	a, _ := newTestNodes(t, "0.4 (level 4)")
-	a.switchOn()
-	a.start()
-	a.connect()
-	a.warns("node b (version 0.4) is too old")
-}
-
 func TestSavedTopologyOutlastsAnEmptyReplica(t *testing.T) {
 	t.Parallel()
-	a, _ := newTestNodes(t, "")
+	a, _ := newTestNodes(t)
 	a.switchOn()
 	saved := topology{}.advance(replica.View{State: a.state}, a.cfg.Node)
 	if got := saved.advance(replica.View{State: ipam.New()}, a.cfg.Node); len(got.Networks[ipam.DefaultNetwork].Members) != 2 {
@@ -218,7 +209,7 @@ func TestNoPartialListAfterLostReports(t *testing.T) {
 	if r := localReport(nodeID("a"), "public", &inventory.Snapshot{DockerErr: errors.New("stopped")}, nil); r != nil {
 		t.Errorf("a first report without Docker's containers: %+v", r)
 	}
-	a, b := newTestNodes(t, ipam.VersionOf("new"))
+	a, b := newTestNodes(t)
 	if err := os.WriteFile(filepath.Join(a.cfg.DataDir, fileName), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}

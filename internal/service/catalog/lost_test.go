@@ -37,7 +37,7 @@ func TestFirstReportWithoutDocker(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			a, b := newTestNodes(t, ipam.VersionOf("new"))
+			a, b := newTestNodes(t)
 			a.dockerErr = tt.err
 			if tt.damaged {
 				a.damageReports()
@@ -69,7 +69,7 @@ func TestFirstReportWithoutDocker(t *testing.T) {
 
 func TestLossOutlastsRestarts(t *testing.T) {
 	t.Parallel()
-	a, _ := newTestNodes(t, ipam.VersionOf("new"))
+	a, _ := newTestNodes(t)
 	a.damageReports()
 	a.switchOn()
 	a.start()
@@ -87,7 +87,7 @@ func TestLossOutlastsRestarts(t *testing.T) {
 
 func TestLossEnds(t *testing.T) {
 	t.Parallel()
-	a, _ := newTestNodes(t, ipam.VersionOf("new"))
+	a, _ := newTestNodes(t)
 	a.damageReports()
 	a.switchOn()
 	a.start()

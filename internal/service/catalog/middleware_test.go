@@ -69,7 +69,7 @@ func TestMissingMiddleware(t *testing.T) {
 
 func TestLeftOutReachesPeers(t *testing.T) {
 	t.Parallel()
-	a, b := newTestNodes(t, ipam.VersionOf("new"))
+	a, b := newTestNodes(t)
 	for _, n := range []*testNode{a, b} {
 		n.switchOn()
 		n.start()

@@ -31,7 +31,7 @@ func TestSavedAddressOfRestartedContainer(t *testing.T) {
 	}}
 	db, web := running("db", "10.1.0.2"), running("web", "10.1.0.3")
 	db.DockerAddresses, web.DockerAddresses = map[string]netip.Prefix{ipam.DefaultNetwork: kept}, map[string]netip.Prefix{ipam.DefaultNetwork: restarted}
-	a, _ := newTestNodes(t, ipam.VersionOf("new"))
+	a, _ := newTestNodes(t)
 	a.cfg.Pinner = pinner
 	a.apply(ipam.RemoveNode{Node: nodeID("b"), Force: true})
 	a.switchOn()

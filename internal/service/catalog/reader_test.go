@@ -21,7 +21,7 @@ import (
 
 // startNodes runs the keepers of the nodes a and b with their containers, and returns node a.
 func startNodes(t *testing.T, own, other []inventory.Container) *testNode {
-	a, b := newTestNodes(t, ipam.VersionOf("new"))
+	a, b := newTestNodes(t)
 	for _, n := range []*testNode{a, b} {
 		n.switchOn()
 		n.start()

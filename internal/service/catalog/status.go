@@ -17,7 +17,6 @@ import (
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/service/traefik"
-	"stellar.io/stellar/ipam"
 )
 
 // problems returns the reasons why the container list on a network's discovery socket is incomplete or may be stale.
@@ -87,8 +86,6 @@ func (s *subscription) problems(m member) []api.Check {
 	hasReported, fix := s.report.Load() != nil, "on node "+m.Name+": stellar check"
 	switch failure := s.failure.Load(); {
 	case hasReported && failure == nil:
-	case m.Version.Level() < ipam.DiscoveryLevel:
-		return []api.Check{problem("upgrade Stellar on node "+m.Name, "node %s (version %s) is too old to report its containers", m.Name, m.Version)}
 	case failure != nil:
 		return []api.Check{problem(fix, "the containers of node %s may be missing or out of date: %v", m.Name, *failure)}
 	case s.overdue():

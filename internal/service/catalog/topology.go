@@ -32,7 +32,6 @@ type member struct {
 	ID      ipam.NodeID  `json:"id"`
 	Name    string       `json:"name"`
 	Address string       `json:"address"`
-	Version ipam.Version `json:"version"`
 	Subnet  netip.Prefix `json:"subnet"`
 }
 
@@ -78,7 +77,7 @@ func membersOf(s *ipam.State, network string, self ipam.NodeID) []member {
 	var own, others []member
 	for node := range s.Nodes() {
 		subnet, held := s.SubnetIn(network, node.ID)
-		m := member{ID: node.ID, Name: node.Name, Address: node.Address, Version: node.Version, Subnet: subnet.Prefix}
+		m := member{ID: node.ID, Name: node.Name, Address: node.Address, Subnet: subnet.Prefix}
 		switch {
 		case !held || node.Removed:
 		case node.ID == self:

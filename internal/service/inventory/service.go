@@ -23,12 +23,9 @@ const (
 	// engines hang still has time to report that failure.
 	collectTimeout = 4 * time.Second
 	peerTimeout    = collectTimeout + membership.RelayTimeout
-	// reportLevel is the lowest feature level (ipam.Level) at which a node reports its containers.
-	reportLevel = 5
 )
 
 var (
-	errTooOld    = errors.New("the node runs a version of Stellar that does not report services")
 	errNoAnswer  = errors.New("the node's agent does not answer")
 	errNoAddress = errors.New("the node's address is not known until the cluster has a leader")
 )
@@ -177,9 +174,6 @@ func askPeers(ctx context.Context, p *service.Parts, project string, placements 
 }
 
 func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project string) report {
-	if node.Version.Level() < reportLevel {
-		return report{err: errTooOld}
-	}
 	c, err := p.Relay(ctx, node.ID, node.Address)
 	if err != nil {
 		return report{err: errNoAnswer}

@@ -22,8 +22,8 @@ func TestJoinReports(t *testing.T) {
 		Problem: &api.CheckFinding{Mend: "the peer's own text"},
 	}
 	list := joinReports(report{},
-		map[string]report{"home": {items: []api.ServiceInstance{crashed}}, "old": {err: errTooOld}},
-		[]api.Placement{placed("home", "db"), placed("old", "jobs"), placed("unlisted", "web")})
+		map[string]report{"home": {items: []api.ServiceInstance{crashed}}, "off": {err: errNoAnswer}},
+		[]api.Placement{placed("home", "db"), placed("off", "jobs"), placed("unlisted", "web")})
 	var got []string
 	for _, s := range list.Items {
 		got = append(got, fmt.Sprint(s.Service, " ", s.Node, " ", s.State))
@@ -38,7 +38,7 @@ func TestJoinReports(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]api.SilentNode{{Node: "old", Error: errTooOld.Error()}}, list.Silent); diff != "" {
+	if diff := cmp.Diff([]api.SilentNode{{Node: "off", Error: errNoAnswer.Error()}}, list.Silent); diff != "" {
 		t.Error(diff)
 	}
 }

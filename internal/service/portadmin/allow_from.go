@@ -2,7 +2,6 @@ package portadmin
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -27,56 +26,21 @@ func parseAllowFrom(typed ipam.AllowFrom) (ipam.AllowFrom, error) {
 	return list, nil
 }
 
-// refuseOlderMembers returns an error if a member cannot obey an addition with the given value of --allow-from. Unlike
-// Raft's own check, it also covers a dry run, and a member that has been silent for long, whose kernel may still forward
-// the port.
-func refuseOlderMembers(s *ipam.State, add addition, list ipam.AllowFrom) error {
-	var level int
-	var change string
-	switch {
-	case add.writesPin:
-		level, change = ipam.PortTargetLevel, "a new target"
-	case list != "" && list != ipam.AllowAny:
-		level, change = ipam.PortAllowFromLevel, "--allow-from"
-	}
+// refuseOlderMembers returns an error if a member cannot obey a port's new target. Unlike Raft's own check, it also
+// covers a dry run, and a member that has been silent for long, whose kernel may still forward the port.
+func refuseOlderMembers(s *ipam.State) error {
 	var older []string
 	for n := range s.Nodes() {
 		forwardsPorts := !n.Removed && n.Role != ipam.RoleRouter
-		if forwardsPorts && n.Version.Level() < level {
+		if forwardsPorts && n.Version.Level() < ipam.PortTargetLevel {
 			older = append(older, fmt.Sprintf("%s (version %s)", n.Name, n.Version))
 		}
 	}
 	if len(older) == 0 {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "a member is too old for %s of a port: %s", change, strings.Join(older, ", ")).
+	return api.Errorf(api.CodeConflict, "a member is too old for a new target of a port: %s", strings.Join(older, ", ")).
 		WithHint("upgrade Stellar on that node; if the node is permanently gone: `stellar node rm NAME --force --dead`")
-}
-
-// proposer is the part of service.Parts that proposeAdd needs.
-type proposer interface {
-	Propose(ctx context.Context, first ipam.Command, more ...ipam.Command) error
-	View(read func(*ipam.State))
-}
-
-// proposeAdd proposes a forwarded port. It sends the list "any" only if the port has a list, because any value of that field
-// raises the cluster's level for good, and so bars the way back to an earlier release.
-func proposeAdd(ctx context.Context, cluster proposer, add ipam.AddPortForward) error {
-	hasList := func() (found bool) {
-		cluster.View(func(s *ipam.State) {
-			found = slices.ContainsFunc(s.PortForwards(), func(f ipam.PortForward) bool { return f.ListenPort == add.ListenPort && f.AllowFrom != "" })
-		})
-		return found
-	}
-	if add.AllowFrom == ipam.AllowAny && !hasList() {
-		plain := add
-		plain.AllowFrom = ""
-		// The replica may have been out of date before this proposal, so ask again afterwards.
-		if err := cluster.Propose(ctx, plain); err != nil || !hasList() {
-			return err
-		}
-	}
-	return cluster.Propose(ctx, add)
 }
 
 // resultingList returns the allow-list that a port has after `port add`. given is the flag's value, and may be empty.

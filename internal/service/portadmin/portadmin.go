@@ -73,7 +73,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	if add.writesPin {
 		err = p.Propose(ctx, ipam.AddPinnedPortForward{Add: command, Pin: add.Pin, Masquerade: add.Masquerade})
 	} else {
-		err = proposeAdd(ctx, p, command)
+		err = p.Propose(ctx, command)
 	}
 	if err != nil {
 		return api.PortForward{}, err
@@ -97,8 +97,8 @@ func (b *Backend) plan(ctx context.Context, p *service.Parts, f ipam.PortForward
 	}
 	readCluster(p, func(c cluster) {
 		add, err = c.accept(f, s)
-		if err == nil {
-			err = refuseOlderMembers(c.state, add, s.AllowFrom)
+		if err == nil && add.writesPin {
+			err = refuseOlderMembers(c.state)
 		}
 		if err == nil && !forwarded {
 			err = refuseRole(c.state, b.Name)

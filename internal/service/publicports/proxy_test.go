@@ -15,7 +15,6 @@ import (
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/internal/service/proxies"
 	"stellar.io/stellar/internal/service/traefik"
-	"stellar.io/stellar/ipam"
 )
 
 const proxyNetNS = 7
@@ -109,16 +108,6 @@ func TestListeningPortWithoutEntryPointIsGap(t *testing.T) {
 		if s.proxyAt(proxyNetNS, portTo(8443, 1)) == nil || len(s.gaps) != 1 || !strings.Contains(s.gaps[0].Message, "listens at port 8443/tcp") {
 			t.Errorf("%s: got the gaps %+v, want a proxy with one gap", program, s.gaps)
 		}
-	}
-}
-
-func TestProxyOfOlderReleaseIsGap(t *testing.T) {
-	t.Parallel()
-	withProxy := api.PublicView{Items: []api.PublicPort{{Proxy: &api.Proxy{}}}}
-	older, current := ipam.Node{Version: "old"}, ipam.Node{Version: ipam.VersionOf("new")}
-	count := func(report api.PublicView, node ipam.Node) int { return len(withGapOfOlderRelease(report, node).Gaps) }
-	if got := fmt.Sprint(count(withProxy, older), count(api.PublicView{}, older), count(withProxy, current)); got != "1 0 0" {
-		t.Errorf("got %s gaps, want one only for the proxy of the older node", got)
 	}
 }
 

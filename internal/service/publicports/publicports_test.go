@@ -107,14 +107,6 @@ func TestDockerPortsBecomeRanges(t *testing.T) {
 	}
 }
 
-func TestOlderNodeIsAGap(t *testing.T) {
-	t.Parallel()
-	_, gap := askPeer(t.Context(), nil, ipam.Node{Name: "attic", Version: "v1 (level 5)"}, nil)
-	if gap == nil || gap.Mend != "upgrade Stellar on node attic" {
-		t.Errorf("got the gap %+v, want one that asks for an upgrade", gap)
-	}
-}
-
 func TestMerge(t *testing.T) {
 	t.Parallel()
 	forward := func(number int, targetNode, program string) api.PublicPort {

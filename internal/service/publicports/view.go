@@ -34,12 +34,6 @@ const (
 	// still has time to report that.
 	reportTimeout = 4 * time.Second
 	peerTimeout   = reportTimeout + membership.RelayTimeout
-	// reportLevel is the lowest ipam.Level at which a node reports its public ports.
-	reportLevel = 6
-	// sourcesLevel is the lowest ipam.Level at which a node reports a gap for each source of routes that it omits.
-	sourcesLevel = 7
-	// codeOlderRelease is the code of the gap for a node below one of these levels.
-	codeOlderRelease = "older-release"
 )
 
 // Unseen returns what a view does not cover even without gaps, as phrases for users. Every view has the first phrase.
@@ -113,10 +107,6 @@ func (b *Backend) PublicPorts(ctx context.Context) (api.PublicView, error) {
 
 // askPeer returns another node's report, or a gap that says why there is none.
 func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, call func(*client.Client, context.Context) (api.PublicView, error)) (api.PublicView, *api.CheckFinding) {
-	tooOld := newGap(node.Name, codeOlderRelease, "upgrade Stellar on node "+node.Name, "node %s runs an older release (version %s)", node.Name, node.Version)
-	if node.Version.Level() < reportLevel {
-		return api.PublicView{}, &tooOld
-	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	var report api.PublicView
@@ -127,17 +117,7 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, call func(*c
 	if report, err = call(c, ctx); err != nil {
 		return api.PublicView{}, new(newGap(node.Name, cause.AgentDown, "on node "+node.Name+": stellar status", "node %s sent no report (%v)", node.Name, err))
 	}
-	return withGapOfOlderRelease(report, node), nil
-}
-
-// withGapOfOlderRelease adds a gap to a report that describes a proxy, if the reporting node is below sourcesLevel.
-func withGapOfOlderRelease(report api.PublicView, node ipam.Node) api.PublicView {
-	hasProxy := slices.ContainsFunc(report.Items, func(p api.PublicPort) bool { return p.Proxy != nil })
-	if hasProxy && node.Version.Level() < sourcesLevel {
-		report.Gaps = append(report.Gaps, newGap(node.Name, codeOlderRelease, "upgrade Stellar on node "+node.Name,
-			"node %s runs an older release (version %s), which lists only the host names in labels", node.Name, node.Version))
-	}
-	return report
+	return report, nil
 }
 
 // replicatedReport stands in for the report of a silent node. That node's kernel keeps forwarding its ports.

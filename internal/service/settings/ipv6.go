@@ -49,14 +49,7 @@ func (a Backend) setIPv6(ctx context.Context, n Cluster, s api.Setting) error {
 	}
 	var before, after netip.Prefix
 	var index uint64
-	level := 0
-	n.View(func(s *ipam.State) {
-		cluster, _ := s.Cluster()
-		before, index, level = s.IPv6(), s.Index(), cluster.Level
-	})
-	if s.Value == ipv6Off && level < ipam.IPv6Level {
-		return nil // IPv6 is already off, and proposing the command would lock out older members.
-	}
+	n.View(func(s *ipam.State) { before, index = s.IPv6(), s.Index() })
 	if c.On == nil {
 		if err := a.RefuseUsed(c.Prefix); err != nil {
 			return err

@@ -2,13 +2,11 @@ package settings
 
 import (
 	"context"
-	"errors"
 	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore"
 )
 
 // recordSettings returns a setting for each DNS record.
@@ -20,8 +18,7 @@ func recordSettings(s *ipam.State) (out []api.Setting) {
 }
 
 // setRecord creates or replaces a DNS record, or removes the record if value is empty. A name outside the cluster becomes
-// an override. While a member is too old for overrides, such a record is stored as that member's release stores it, and
-// a wildcard is refused.
+// an override.
 func setRecord(ctx context.Context, n Cluster, typed, value string) error {
 	name, err := zone.ParseRecordName(typed)
 	if err != nil {
@@ -51,9 +48,5 @@ func setRecord(ctx context.Context, n Cluster, typed, value string) error {
 	case !isPublic:
 		return n.Propose(ctx, plain)
 	}
-	err = n.Propose(ctx, override)
-	if errors.Is(err, raftstore.ErrOldMember) && !zone.IsWildcard(name) {
-		return n.Propose(ctx, plain)
-	}
-	return err
+	return n.Propose(ctx, override)
 }

@@ -140,22 +140,6 @@ func TestRefusalBeginsWithReasonAndLimit(t *testing.T) {
 	}
 }
 
-func TestRecordWithOlderMember(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.level = ipam.OverrideLevel - 1
-	if err := c.set("*.example.com", "traefik"); !errors.Is(err, raftstore.ErrOldMember) {
-		t.Errorf("a wildcard gives %v", err)
-	}
-	if err := c.set("photos.example.com", "traefik"); err != nil {
-		t.Fatal(err)
-	}
-	want := []api.Setting{{Key: api.SettingName + "photos.example.com", Value: "traefik"}}
-	if diff := cmp.Diff(want, recordSettings(c.state)); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
-	}
-}
-
 // TestOverrideDiagnosis checks what `stellar check` and `stellar trace` learn about the records that were set.
 func TestOverrideDiagnosis(t *testing.T) {
 	t.Parallel()

@@ -175,9 +175,6 @@ func withPaths(s *ipam.State, self ipam.NodeID, m zone.Machine) zone.Machine {
 	return m
 }
 
-// fetchLevel is the lowest feature level (ipam.Level) at which a node serves its Report to peers.
-const fetchLevel = 3
-
 // peersOf returns the peers of the node self. The result is not nil.
 func peersOf(s *ipam.State, self ipam.NodeID) []zone.Peer {
 	peers := []zone.Peer{}
@@ -190,7 +187,7 @@ func peersOf(s *ipam.State, self ipam.NodeID) []zone.Peer {
 		for sub := range s.SubnetsOf(n.ID) {
 			p.Subnets = append(p.Subnets, sub.SubnetKey)
 		}
-		if at, err := netip.ParseAddrPort(n.Address); err == nil && n.Version.Level() >= fetchLevel {
+		if at, err := netip.ParseAddrPort(n.Address); err == nil {
 			p.Addrs = []netip.AddrPort{at}
 			// For a peer on the same LAN, list its LAN address first. That address works even while the uplink is down.
 			if facts, _ := s.Facts(n.ID); facts.LAN == own.LAN {
