@@ -22,7 +22,6 @@ func TestRecordNotice(t *testing.T) {
 		{"a.example.com", "app.back.stellar.internal", true, "stellar network allow default back --port tcp/443"},
 		{"a.example.com", "traefik", true, "with the target traefik.NETWORK"},
 		{"a.example.com", "traefik.prxy", true, "has no network prxy"},
-		{"a.example.com", "192.0.2.7", false, "a node runs an older release"},
 		{"a.example.back", "192.0.2.7", false, "is a name in the network back"},
 		{"db.back", "192.0.2.7", false, ""},
 	} {

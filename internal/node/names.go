@@ -170,28 +170,14 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		unfetched = p.names.Load().Unfetched()
 	}
 	out.State = api.Warn
-	outdated := func(effect string) api.Check {
-		out.Reason = "the DNS server is of an earlier version and " + effect
-		return out.WithFix(hint.Restart(hint.DNSServer).String())
-	}
 	switch {
 	case err != nil:
 		out.Reason = dnsServerSilent + err.Error()
 	case s.Problem != "":
 		out.Reason = "cannot serve DNS: " + s.Problem
-	case s.Protocol == 0:
-		out.State = api.Err
-		return outdated("forwards the queries of internal networks")
-	case s.Protocol < control.ProtocolIPv6:
-		return outdated("has no IPv6 records")
-	case s.Protocol < control.ProtocolPlaced:
-		return outdated("hides unhealthy services")
-	case s.Protocol < control.ProtocolLocal:
-		return outdated("mixes up containers of one name on different machines")
-	case s.Protocol < control.ProtocolOverride:
-		return outdated("overrides no public names")
-	case s.Protocol < control.ProtocolNamedPorts:
-		return outdated("has no named ports")
+	case s.Protocol < control.Protocol:
+		out.Reason = "the DNS server is of an earlier version, and may give wrong answers"
+		return out.WithFix(hint.Restart(hint.DNSServer).String())
 	case len(s.Silent) > 0:
 		out.Serving = true
 		out.Reason = "DNS prefers other replicas to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")

@@ -11,7 +11,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -55,13 +54,7 @@ func Forget(ctx context.Context, env *engine.Env, cl *client.Client, name string
 	if err := leaveUnused(ctx, env, cl, p.Own, all); err != nil {
 		return err
 	}
-	if err := cl.ChangePlacement(ctx, api.PlacementChange{Project: name, Forget: true}); err != nil {
-		return err
-	}
-	if all, err = cl.Placements(ctx); err == nil && project.Local(name, all).Recorded {
-		return api.Errorf(api.CodeConflict, "the running agent is too old to forget a project").WithHint(hint.Restart(hint.Agent).String())
-	}
-	return err
+	return cl.ChangePlacement(ctx, api.PlacementChange{Project: name, Forget: true})
 }
 
 // refuseContainers returns an error if the named project has, or may have, a container on this machine.

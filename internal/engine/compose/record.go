@@ -166,8 +166,7 @@ func (c *Cluster) save(ctx context.Context, cl *client.Client, change api.Placem
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engine.CallTimeout)
 	defer cancel()
-	// CodeConflict means that the agent is too old to record placements.
-	if err := cl.ChangePlacement(ctx, change); err != nil && c.Local.Split() && api.CodeOf(err) != api.CodeConflict {
+	if err := cl.ChangePlacement(ctx, change); err != nil && c.Local.Split() {
 		return err
 	}
 	return nil

@@ -32,7 +32,7 @@ import (
 //
 // The agent cannot run this check, because the agent cannot read compose files in home directories.
 func CheckProjects(ctx context.Context, cl *client.Client, docker string, report *api.CheckReport) {
-	// Placements fails if the agent is too old or has not joined a cluster. There are then no projects to check.
+	// Placements fails if the agent has not joined a cluster. There are then no projects to check.
 	all, _ := cl.Placements(ctx)
 	isDown := reportsDockerDown(*report)
 	var checks []*projectCheck

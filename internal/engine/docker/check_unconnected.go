@@ -37,7 +37,7 @@ func FindUnconnected(ctx context.Context, cl *client.Client, docker string) (u U
 	if docker == "" {
 		return u
 	}
-	// These calls fail if the agent is too old or has not joined a cluster. There is then nothing to check.
+	// These calls fail if the agent has not joined a cluster. There is then nothing to check.
 	list, _ := cl.Services(ctx, "")
 	gaps := plainnet.Of(list).InProjects()
 	if len(gaps) == 0 {

@@ -37,11 +37,8 @@ const (
 // understand. For example, a server of version 0 ignores Settings.Forwarded.
 const Protocol = 7
 
-// These protocol versions introduced Update.IPv6, Update.ChangedRecords, Update.Placed and Update.Local, respectively.
-const ProtocolIPv6, ProtocolRecords, ProtocolPlaced, ProtocolLocal = 2, 3, 4, 5
-
-// ProtocolOverride is the protocol version that introduced Record.Override.
-const ProtocolOverride = 6
+// ProtocolRecords is the protocol version that introduced Update.ChangedRecords.
+const ProtocolRecords = 3
 
 // ProtocolNamedPorts is the protocol version that introduced Host.Ports and Host.HTTPProbe.
 const ProtocolNamedPorts = 7
