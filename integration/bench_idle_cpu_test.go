@@ -21,8 +21,8 @@ const (
 	idleDockerTime = 2 * time.Minute
 )
 
-// idleRelease is the release that the idle CPU is compared with.
-var idleRelease = level3Release
+// idleRelease is the release that the idle CPU is compared with; see baselineRelease.
+var idleRelease = release{"6624efa2", 3}
 
 // benchRealisticIdle measures the CPU time of nodes on which nothing happens.
 func benchRealisticIdle(b *testing.B, t *table) {

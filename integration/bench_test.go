@@ -53,8 +53,9 @@ func buildAll(b *testing.B) {
 	}
 }
 
-// baselineRelease is the release that attach latency and memory are compared with.
-var baselineRelease = level2Release
+// baselineRelease is the release that attach latency and memory are compared with. The manual's figures and the
+// limits are ratios to it. Its agents never share a cluster with the program under test.
+var baselineRelease = release{"2bc412c", 2}
 
 // benchOneNode measures one node, partly against a node that runs baselineRelease.
 func benchOneNode(b *testing.B, t *table) {

@@ -8,19 +8,13 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestGoingBack takes an upgraded member back to the latest release, and to one of a lower level, by the steps of the
-// manual. The server still runs that release.
+// TestGoingBack takes an upgraded member back to the latest release by the steps of the manual.
+// The server still runs that release.
 func TestGoingBack(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
-	for _, to := range []release{level3Release, releases[len(releases)-1]} {
-		t.Run(to.commit, func(t *testing.T) { testGoingBack(t, to) })
-	}
-}
-
-func testGoingBack(t *testing.T, to release) {
 	j := newJourney(t)
-	old := nodeOptions{build: to.build(t)}
+	old := nodeOptions{build: lastRelease.build(t)}
 	server, home := j.newMachine(old).atPublic(1), j.newMachine(nodeOptions{}).atSite(j.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
@@ -36,5 +30,5 @@ func testGoingBack(t *testing.T, to release) {
 	home.cli("cluster", "join", "192.0.2.1:9640", "--token-file", writeConfig(t, server.token("--replace", home.name)), "--replace", home.name)
 	home.await("app", "attached")
 	home.awaitPacket("app", proxy.Address)
-	server.wantListed(to.commit, "node", "ls")
+	server.wantListed(lastRelease.commit, "node", "ls")
 }

@@ -77,10 +77,10 @@ func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 
 // wantPinRefused checks that an upgraded agent neither moves a port of forwardToNamesakes nor adds a port, while an old node
 // cannot obey the pin. target is the node of the namesake.
-func wantPinRefused(from release, upgraded, old, listener, target *node) {
+func wantPinRefused(upgraded, old, listener, target *node) {
 	upgraded.t.Helper()
 	for _, port := range []string{"2203", "2205"} {
-		upgraded.refuses(7, old.name+" (version "+from.commit+")", "port", "add", port, "site:7000", "--node", listener.name, "--pin", target.name+"/green")
+		upgraded.refuses(7, old.name+" (version "+lastRelease.commit+")", "port", "add", port, "site:7000", "--node", listener.name, "--pin", target.name+"/green")
 	}
 	if out := upgraded.cli("port", "ls", "-o", "name"); strings.Contains(out, "2205") {
 		upgraded.t.Errorf("%s has added the refused port:\n%s", upgraded.name, out)

@@ -10,26 +10,19 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestClusterUpgradeFromEarlier is TestClusterRollingUpgrade from each earlier release.
-func TestClusterUpgradeFromEarlier(t *testing.T) {
-	t.Parallel()
-	upgradeFrom(t, releases[:len(releases)-1])
-}
-
 // TestOldNodeJoinsNewCluster: a new cluster stores encrypt=auto, so it refuses a node that would send plain packets.
 func TestOldNodeJoinsNewCluster(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "go")
-	from := release{"28fd888c", 8}
 	lan := testx.NewLAN(t, 2)
-	first, old := newNode(t, lan, 0, nodeOptions{sharedSwitch: true}), newNode(t, lan, 1, nodeOptions{build: from.build(t)})
+	first, old := newNode(t, lan, 0, nodeOptions{sharedSwitch: true}), newNode(t, lan, 1, nodeOptions{build: lastRelease.build(t)})
 	first.startAgent("--init")
 	old.startAgent()
 	first.awaitReady()
 
 	_, err := old.tryJoin(first, first.token())
-	if want := "version " + from.commit + " of Stellar is too old for this cluster"; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "version " + lastRelease.commit + " of Stellar is too old for this cluster"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("join: got %v, want %q", err, want)
 	}
 }

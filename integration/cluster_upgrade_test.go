@@ -55,21 +55,15 @@ func underLoad(t *testing.T, nodes []*node) (stop func() map[string]*node) {
 	}
 }
 
-// release is a commit that counts as released (CONTRIBUTING.md, "Compatibility").
+// release is an earlier commit of Stellar.
 type release struct {
 	commit string
 	level  int // its ipam.Level
 }
 
-var (
-	level2Release = release{"2bc412c", 2}
-	level3Release = release{"6624efa2", 3}
-	level5Release = release{"d321ce5a", 5}
-	releases      = []release{
-		{"2b33d33", 1}, level2Release, {"87043007", 3}, level3Release, {"690196b6", 4}, level5Release, {"2efd1585", 5},
-		{"a5a7b7d8", 6}, {"02bc79ec", 7}, {"28fd888c", 8},
-	}
-)
+// lastRelease is the commit that counts as released (CONTRIBUTING.md, "Compatibility"). Agents of earlier commits must
+// not run beside the program under test.
+var lastRelease = release{"28fd888c", 8}
 
 // build builds the release's program and returns its path. It skips the test in a checkout
 // that lacks the commit.
@@ -97,73 +91,9 @@ func (r release) build(t testing.TB) string {
 	return program
 }
 
-// wantNewCommand types a command to the upgraded nodes that nodes of level 1 do not know.
-func wantNewCommand(t *testing.T, from release, upgraded, old []*node) {
-	t.Helper()
-	for _, n := range upgraded {
-		_, err := n.run("cluster", "set", "encrypt=auto")
-		for _, o := range old {
-			if want := o.name + " (version " + from.commit + ")"; err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("a new command at %s, while %s is old: %v", n.name, o.name, err)
-			}
-		}
-		if len(old) == 0 && err != nil {
-			t.Errorf("a new command at %s, when all are upgraded: %v", n.name, err)
-		}
-	}
-}
-
-// wantAllowFromRefused checks --allow-from while nodes of level 2 remain: both an upgraded and
-// an old agent refuse it, and a network can still be created without it.
-func wantAllowFromRefused(t *testing.T, from release, upgraded, old *node) {
-	t.Helper()
-	for n, want := range map[*node]string{upgraded: old.name + " (version " + from.commit + ")", old: "too old for --allow-from"} {
-		for _, args := range [][]string{{"set", "default"}, {"create", "refused"}} {
-			if _, err := n.run("network", args[0], args[1], "--allow-from", "none"); err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("network %s at %s: got %v, want %q", args[0], n.name, err, want)
-			}
-		}
-	}
-	upgraded.refusesProject(api.CodeConflict, old.name+" (version "+from.commit+")", projectOf("shop", false, api.ProjectNetwork{Name: "shop"}))
-	old.refusesProject(api.CodeConflict, "too old for compose projects", projectOf("shop", false, api.ProjectNetwork{Name: "shop"}))
-	name := "mixed-" + upgraded.name
-	out := upgraded.cli("network", "create", name, "-o", "json")
-	if !strings.Contains(out, `"allowFrom": "any"`) || !strings.Contains(out, "stellar network set "+name+" --allow-from none") {
-		t.Errorf("network create at %s, while %s is old:\n%s", upgraded.name, old.name, out)
-	}
-	old.followed(name)
-}
-
-// wantAllowListRefused checks that neither an upgraded nor an old agent opens a port whose allow-list an old node would
-// ignore. target is a container's name.
-func wantAllowListRefused(from release, upgraded, old *node, target string) {
-	upgraded.t.Helper()
-	for n, want := range map[*node]string{upgraded: old.name + " (version " + from.commit + ")", old: "agent is too old"} {
-		n.refuses(7, want, "port", "add", "2222", target, "--allow-from", "private")
-		n.refuses(7, want, "port", "add", "2222", target, "--allow-from", "private", "--dry-run")
-		if out := n.cli("port", "ls", "-o", "name"); strings.Contains(out, "2222") {
-			n.t.Errorf("%s has added the refused port:\n%s", n.name, out)
-		}
-	}
-}
-
-// restrictSources checks that an upgraded cluster keeps its sources open, and can restrict them.
-func restrictSources(t *testing.T, nodes []*node) {
-	t.Helper()
-	for _, n := range nodes {
-		n.wantListed(`"allowFrom": "any"`, "network", "inspect", "default", "-o", "json")
-	}
-	nodes[0].cli("network", "create", "upgraded")
-	nodes[1].cli("network", "set", "default", "--allow-from", "none")
-	for _, n := range nodes {
-		n.wantListed(`"allowFrom": "none"`, "network", "inspect", "upgraded", "-o", "json")
-		n.wantListed(`"allowFrom": "none"`, "network", "inspect", "default", "-o", "json")
-	}
-}
-
-// useLevel4 sets up what came with level 4: a node's compose services, and a port that is forwarded
+// usePlacementAndPort records a node's compose services, and forwards a port
 // to another node. The returned function checks that all nodes list both, and that the port answers.
-func useLevel4(t *testing.T, nodes []*node) (check func()) {
+func usePlacementAndPort(t *testing.T, nodes []*node) (check func()) {
 	t.Helper()
 	a, b := nodes[0], nodes[1]
 	b.upProject(projectOf("blog", false, api.ProjectNetwork{Name: "blog-default"}))
@@ -197,9 +127,9 @@ func useLevel4(t *testing.T, nodes []*node) (check func()) {
 	return check
 }
 
-// useLevel3 sets up what came with level 3: a project's network on two nodes, an alias, allowed
+// useProjectAndIPv6 sets up a project's network on two nodes, an alias, allowed
 // sources and IPv6. The returned function checks that all four are listed and work.
-func useLevel3(t *testing.T, nodes []*node) (check func()) {
+func useProjectAndIPv6(t *testing.T, nodes []*node) (check func()) {
 	t.Helper()
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	back := api.ProjectNetwork{Name: "shop-back", Internal: true}
@@ -229,10 +159,10 @@ func useLevel3(t *testing.T, nodes []*node) (check func()) {
 	return check
 }
 
-// useLevel2 sets up what came with level 2: a network, a grant, a DNS record and a published
+// useNetworks sets up a network, a grant, a DNS record and a published
 // port. target is a container of the default network on the first node. The
 // returned function checks that all four are listed and work.
-func useLevel2(t *testing.T, nodes []*node, target endpoint) (check func()) {
+func useNetworks(t *testing.T, nodes []*node, target endpoint) (check func()) {
 	t.Helper()
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	a.cli("network", "create", "staging")
@@ -275,56 +205,33 @@ func (n *node) wantListed(text string, args ...string) {
 	})
 }
 
+// nextVersion is the version of the program that the nodes are upgraded to.
+const nextVersion = "v9.9.9-next"
+
 // TestClusterRollingUpgrade: one node after the other is upgraded from the latest release while
 // containers are made on all of them. No packet, address or lease is lost. What the release
 // stored stays, and what it does not know is refused until the last node is upgraded.
 func TestClusterRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	upgradeFrom(t, releases[len(releases)-1:])
-}
-
-func upgradeFrom(t *testing.T, releases []release) {
 	need.Root(t)
 	need.Programs(t, "go")
 	next := filepath.Join(t.TempDir(), "stellar-next")
 	if err := buildAgent(next, "-ldflags", "-X main.version="+nextVersion); err != nil {
 		t.Fatal(err)
 	}
-	for _, from := range releases {
-		t.Run(from.commit, func(t *testing.T) { testRollingUpgrade(t, from, next) })
-	}
-}
-
-// nextVersion is the version of the program that the nodes are upgraded to.
-const nextVersion = "v9.9.9-next"
-
-func testRollingUpgrade(t *testing.T, from release, next string) {
-	nodes := startClusterOf(t, 3, nodeOptions{build: from.build(t), awaitsElections: true})
+	nodes := startClusterOf(t, 3, nodeOptions{build: lastRelease.build(t), awaitsElections: true})
 	awaitVoters(t, nodes)
 	var eps []endpoint
 	for _, n := range nodes {
 		n.routed(nodes...)
 		eps = append(eps, n.start(unique("run-"+n.name)))
 	}
-	checkLevel2, checkLevel3 := func() {}, func() { restrictSources(t, nodes) }
-	if from.level >= 2 {
-		checkLevel2 = useLevel2(t, nodes, eps[0])
-	}
-	if from.level >= 3 {
-		checkLevel3 = useLevel3(t, nodes)
-	}
-	checkLevel4 := func() {}
-	if from.level >= 4 {
-		checkLevel4 = useLevel4(t, nodes)
-	}
-	checkLevel5 := func() {}
-	if from.level >= 5 {
-		checkLevel5 = useLevel5(t, nodes)
-	}
-	checkLevel6, checkPins := func() {}, func() {}
-	if from.level >= 6 {
-		checkLevel6, checkPins = useLevel6(t, nodes), forwardToNamesakes(t, nodes)
-	}
+	checkNetworks := useNetworks(t, nodes, eps[0])
+	checkProject := useProjectAndIPv6(t, nodes)
+	checkPlacement := usePlacementAndPort(t, nodes)
+	checkDiscovery := useDiscovery(t, nodes)
+	checkAllowLists := useAllowListsAndOverride(t, nodes)
+	checkPins := forwardToNamesakes(t, nodes)
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
 		nodes[1].pinging(eps[1].Container, eps[2].Address),
@@ -344,30 +251,17 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		awaitVoters(t, nodes)
 		n.eventually("node ls shows the upgrade of "+n.name, func() error {
 			out, err := nodes[0].run("node", "ls", "--linearizable")
-			if err == nil && (strings.Count(out, nextVersion) != i+1 || strings.Count(out, from.commit) != len(nodes)-i-1) {
+			if err == nil && (strings.Count(out, nextVersion) != i+1 || strings.Count(out, lastRelease.commit) != len(nodes)-i-1) {
 				err = fmt.Errorf("output:\n%s", out)
 			}
 			return err
 		})
-		if from.level < 2 {
-			wantNewCommand(t, from, nodes[:i+1], nodes[i+1:])
-		} else if from.level == 2 && i+1 < len(nodes) {
-			wantAllowFromRefused(t, from, n, nodes[i+1])
+		checkPlacement()
+		if i+1 < len(nodes) {
+			wantPinRefused(n, nodes[i+1], nodes[0], nodes[1])
 		}
-		if from.level >= 4 {
-			checkLevel4()
-		} else if i+1 < len(nodes) {
-			n.refuses(7, nodes[i+1].name+" (version "+from.commit+")", "port", "add", "2222", eps[i].Container)
-		}
-		forwardsWithoutAllowLists := from.level == 4 || from.level == 5
-		if forwardsWithoutAllowLists && i+1 < len(nodes) {
-			wantAllowListRefused(from, n, nodes[i+1], eps[i].Container)
-		}
-		if from.level >= 6 && i+1 < len(nodes) {
-			wantPinRefused(from, n, nodes[i+1], nodes[0], nodes[1])
-		}
-		checkLevel5()
-		checkLevel6()
+		checkDiscovery()
+		checkAllowLists()
 	}
 	started := stop()
 	for _, f := range lost {
@@ -387,8 +281,8 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		}
 	}
 	t.Logf("%d containers were started meanwhile, each has its lease", len(started))
-	checkLevel2()
-	checkLevel3()
+	checkNetworks()
+	checkProject()
 	checkPins()
 	nodes[0].cli("port", "add", "2222", eps[1].Container, "--allow-from", "private")
 	sameState(t, nodes)

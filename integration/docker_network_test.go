@@ -225,10 +225,11 @@ func (p *dockerPair) isClosed(when string, web, db []string) {
 	}
 }
 
-// TestDockerProjectMoves: a project of release 6624efa2 moves machine by machine from labels to connected networks.
+// TestDockerProjectMoves: after an upgrade in one step, a project of 6624efa2 moves machine by machine from labels to
+// connected networks.
 func TestDockerProjectMoves(t *testing.T) {
 	t.Parallel()
-	old := level3Release.build(t)
+	old := release{"6624efa2", 3}.build(t)
 	p := newDockerPair(t, old)
 	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
 	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)
@@ -250,20 +251,11 @@ func TestDockerProjectMoves(t *testing.T) {
 			t.Fatalf("%s: the database has %d interfaces and the app %d, want %d and %d, and the volume", step, db, app, atServer, atHome)
 		}
 	}
-	upgrade := func(b *dockerBed) {
-		if err := b.stopAgent(syscall.SIGTERM); err != nil {
-			t.Fatal(err)
-		}
-		b.build = ""
-		b.startAgent()
-		b.awaitReady()
-	}
 	works("release 6624efa2", 2, 4)
-	upgrade(p.server)
-	works("the server's upgrade", 2, 4)
+	upgradeInOneStep((*machine).startUpgraded, p.server.machine, p.home.machine)
+	works("the upgrade", 2, 4)
 	atServer.compose("up", "-d")
 	works("the server's move", 2, 4)
-	upgrade(p.home)
 	if r := atHome.compose("up", "-d"); !strings.Contains(r.stderr, "is connected in place") {
 		t.Errorf("up does not connect the networks: %v", r)
 	}

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/need"
 )
 
 // enableIPv6 switches IPv6 on with clusterPrefix.
@@ -156,42 +155,5 @@ func TestIPv6BehindRouters(t *testing.T) {
 	eb := b.start("cb")
 	a.takes("router", b)
 	b.takes("router", a)
-	a.reachesIPv6("ca", eb.Address)
-}
-
-// TestIPv6WithOldMember: a member of 2bc412c is named in the refusal, and after its upgrade its
-// running container gets an address.
-func TestIPv6WithOldMember(t *testing.T) {
-	t.Parallel()
-	need.Root(t)
-	need.Programs(t, "go")
-	lan := testx.NewLAN(t, 2)
-	old := nodeOptions{build: level2Release.build(t)}
-	a, b := newSiteNode(t, lan, 0, old), newSiteNode(t, lan, 1, old)
-	a.startAgent("--init")
-	a.awaitReady()
-	b.startAgent()
-	b.join(a, a.token())
-	a.start("ca")
-	eb := b.start("cb")
-	upgrade := func(n *node) {
-		if err := n.stopAgent(syscall.SIGTERM); err != nil {
-			t.Errorf("%s: %v", n.name, err)
-		}
-		n.build = ""
-		n.returns()
-		a.awaitStatus("leader OK")
-	}
-	a.refuses(7, "too old for IPv6", "cluster", "set", "ipv6=on")
-	upgrade(a)
-	a.refuses(7, "a member is too old: b (version", "cluster", "set", "ipv6=on", "--yes")
-	a.cli("cluster", "set", "ipv6=off")
-	a.awaitNoIPv6("ca")
-	upgrade(b)
-	a.eventually("the cluster knows b's version", func() error {
-		_, err := a.run("cluster", "set", "ipv6-prefix="+clusterPrefix.String())
-		return err
-	})
-	a.enableIPv6()
 	a.reachesIPv6("ca", eb.Address)
 }

@@ -154,7 +154,7 @@ func (c *scenarioCluster) form() {
 	w, first := c.world, c.nodes[0]
 	managed := w.Bridges && !w.ConnectsBridges
 	allowFrom := func(n scenario.Network) []string {
-		if w.Old || n.AllowFrom == "none" { // That is the default.
+		if !w.Old && n.AllowFrom == "none" { // That is the default.
 			return nil
 		}
 		return []string{"--allow-from", n.AllowFrom}

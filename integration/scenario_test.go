@@ -45,7 +45,7 @@ func chosenSeeds(t *testing.T, defaults []uint64) (seeds []uint64) {
 func runScenarios(t *testing.T, generate func(seed uint64, events int) scenario.Scenario, seeds []uint64) {
 	need.Root(t)
 	need.Programs(t, "go")
-	oldRelease := sync.OnceValue(func() string { return level2Release.build(t) })
+	oldRelease := sync.OnceValue(func() string { return lastRelease.build(t) })
 	var failed atomic.Bool
 	for _, seed := range seeds {
 		s, build := generate(seed, scenario.Events), ""

@@ -11,13 +11,13 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestSitesRollingUpgrade: while a cluster with two homes is upgraded from 2bc412c, node by node,
+// TestSitesRollingUpgrade: while a cluster with two homes is upgraded from the last release, node by node,
 // each pair keeps its direct, tunnel or relay path and loses no packet.
 func TestSitesRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "go")
-	h := startHomes(t, level2Release.build(t))
+	h := startHomes(t, lastRelease.build(t))
 	paths := map[*machine]map[string]string{}
 	lost := map[string]func() (int, int){}
 	for _, m := range h.machines() {
@@ -43,8 +43,8 @@ func TestSitesRollingUpgrade(t *testing.T) {
 			})
 		}
 	}
-	h.server.eventually("the cluster has level 3", func() error {
-		_, err := h.server.run("network", "set", "default", "--allow-from", "none")
+	h.server.eventually("the cluster knows that all nodes are upgraded", func() error {
+		_, err := h.server.run("cluster", "set", "encrypt=remote")
 		return err
 	})
 	h.awaitPaths()

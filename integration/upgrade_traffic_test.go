@@ -5,7 +5,6 @@ package integration
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,15 +16,42 @@ import (
 	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/internal/testx/nftsave"
 )
 
-// TestUpgradeUnderTraffic upgrades two nodes from the last release that had a table for each feature. No allowed datagram
-// may be lost meanwhile, and no forbidden datagram may arrive. Going back must restore exactly the former rules.
+// TestUpgradeUnderTraffic upgrades two nodes from the last release, one after the other.
 func TestUpgradeUnderTraffic(t *testing.T) {
 	t.Parallel()
+	testUpgradeUnderTraffic(t, lastRelease, func(machines []*machine) {
+		for _, m := range machines {
+			m.systemctl("stop")
+			m.startUpgraded()
+		}
+	})
+}
+
+// TestUpgradeInOneStep starts today's agents on the data and the kernel state of the last commit that had a table for
+// each feature.
+func TestUpgradeInOneStep(t *testing.T) {
+	t.Parallel()
+	testUpgradeUnderTraffic(t, release{"d321ce5a", 5}, func(machines []*machine) {
+		upgradeInOneStep(func(m *machine) { upgradeInOneTransaction(t, m) }, machines...)
+	})
+}
+
+// upgradeInOneStep stops all agents, and then calls start for each machine. The server must come first.
+func upgradeInOneStep(start func(*machine), machines ...*machine) {
+	for _, m := range machines {
+		m.systemctl("stop")
+	}
+	for _, m := range machines {
+		start(m)
+	}
+}
+
+// testUpgradeUnderTraffic checks that no allowed datagram is lost during an upgrade, and that no forbidden datagram arrives.
+func testUpgradeUnderTraffic(t *testing.T, from release, upgrade func([]*machine)) {
 	need.Root(t)
-	in, old := newInternet(t), nodeOptions{build: level5Release.build(t)}
+	in, old := newInternet(t), nodeOptions{build: from.build(t)}
 	a := in.newMachine(old).atPublic(1)
 	b := in.newDockerBed(old, func(m *machine) *machine { return m.atPublic(2) })
 	a.startAgent()
@@ -41,23 +67,9 @@ func TestUpgradeUnderTraffic(t *testing.T) {
 	}
 	awaitAllowed()
 	machines := []*machine{a, b.machine}
-	before := map[*machine][]string{}
-	for _, m := range machines {
-		// The rules that require the tunnel appear a few seconds after the tunnel carries its first packets.
-		m.eventually(m.name+" requires the tunnel", func() error {
-			_, err := m.host.Output("nft", "list", "table", "ip", layout.FormerSources)
-			return err
-		})
-		m.eventually("the rules can be read", func() (err error) {
-			before[m], err = m.describeRules()
-			return err
-		})
-	}
 
 	stop := startUDPStreams(t, slices.Concat(allowed, forbidden))
-	for _, m := range machines {
-		upgradeInOneTransaction(t, m)
-	}
+	upgrade(machines)
 	a.followed("mesh")
 	awaitAllowed()
 	stop()
@@ -66,12 +78,6 @@ func TestUpgradeUnderTraffic(t *testing.T) {
 			t.Errorf("%s: %d forbidden datagrams have arrived", s.name, count)
 		}
 	}
-
-	for _, m := range machines {
-		m.restartWithBuild(old.build)
-		m.awaitSameRules(before[m])
-	}
-	awaitAllowed()
 	expectArrivalWithoutRules(machines, forbidden)
 }
 
@@ -133,18 +139,18 @@ func startManagedPeer(t *testing.T, b *dockerBed, network string) udpPeer {
 	return newUDPPeer(t, pid, b.addresses(name)[0])
 }
 
-// restartWithBuild restarts the agent with another program. An empty build is the program under test.
-func (m *machine) restartWithBuild(build string) {
+// startUpgraded starts a stopped agent with the program under test.
+func (m *machine) startUpgraded() {
 	m.t.Helper()
-	m.build = build
-	m.systemctl("restart")
+	m.build = ""
+	m.systemctl("start")
 	m.awaitReady()
 }
 
-// upgradeInOneTransaction upgrades a node, and checks that one transaction deletes all former tables and writes the new rules.
+// upgradeInOneTransaction upgrades a stopped agent, and checks that one transaction deletes all former tables and writes the new rules.
 func upgradeInOneTransaction(t *testing.T, m *machine) {
 	transactions := recordNFTTransactions(t, m.host)
-	m.restartWithBuild("")
+	m.startUpgraded()
 	isFormer := func(table string) bool { return slices.Contains(layout.FormerTables(), table) }
 	deleting := slices.DeleteFunc(transactions(), func(tx nftTransaction) bool { return !slices.ContainsFunc(tx.deleted, isFormer) })
 	if len(deleting) != 1 || !slices.Contains(deleting[0].withNewRules, layout.Table) {
@@ -153,31 +159,6 @@ func upgradeInOneTransaction(t *testing.T, m *machine) {
 	if left := m.host.Run(t, "nft", "list", "tables"); slices.ContainsFunc(strings.Fields(left), isFormer) || strings.Contains(left, "inet "+layout.Table) {
 		t.Errorf("%s still has a former table:\n%s", m.name, left)
 	}
-}
-
-// describeRules returns Stellar's nftables rules, and all rules of iptables' filter table, as sorted lines.
-func (m *machine) describeRules() ([]string, error) {
-	lines, nftErr := nftsave.Describe(m.host)
-	// The old release orders these rules by the time at which it has learned of each prefix length. All of them drop.
-	position := regexp.MustCompile(`rule \d+( of \w+ "by the tunnel or not at all")`)
-	for i, line := range lines {
-		lines[i] = position.ReplaceAllString(line, "rule$1")
-	}
-	filter, err := m.host.Output("iptables", "-S")
-	lines = append(lines, strings.Split(filter, "\n")...)
-	slices.Sort(lines)
-	return lines, errors.Join(nftErr, err)
-}
-
-func (m *machine) awaitSameRules(want []string) {
-	m.t.Helper()
-	m.eventually(m.name+" has its former rules", func() error {
-		got, err := m.describeRules()
-		if diff := nftsave.Diff(want, got); err == nil && diff != "" {
-			err = fmt.Errorf("the rules differ (-want +got):\n%s", diff)
-		}
-		return err
-	})
 }
 
 // expectArrivalWithoutRules shows that only the rules have stopped the forbidden streams. It stops the agents.

@@ -175,7 +175,8 @@ func (g generator) chance(percent int) bool { return g.IntN(100) < percent }
 
 func pick[T any](g generator, options ...T) T { return options[g.IntN(len(options))] }
 
-// world generates a random cluster. A cluster that starts on the old release uses only that release's features.
+// world generates a random cluster. A cluster that starts on the old release uses only basic features,
+// because the model describes today's defaults.
 func (g generator) world() *World {
 	w := &World{Old: g.chance(12)}
 	size := pick(g, 2, 3, 3, 3, 4, 4, 4, 5)

@@ -203,7 +203,7 @@ type World struct {
 	// ConnectsBridges is a variant of Bridges. The Stellar networks are created without --docker, and each node with
 	// Docker creates ordinary Docker networks and connects them.
 	ConnectsBridges bool
-	Old             bool // the agents run release 2bc412c (level 2)
+	Old             bool // the agents run the last release
 	// Reelected is true once the cluster has had three servers, so node 0 may no longer be the only voter.
 	Reelected bool
 	Backup    *Settings // the last backup, if node 0 made it as the only server

@@ -8,10 +8,10 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// useLevel6 sets up two things that came with level 6: forwarded ports with allow-lists, and a record that overrides a
+// useAllowListsAndOverride sets up forwarded ports with allow-lists, and a record that overrides a
 // public name. The returned function checks that all nodes list them, that only the port that admits the client
 // answers, and that the record leads to its target.
-func useLevel6(t *testing.T, nodes []*node) (check func()) {
+func useAllowListsAndOverride(t *testing.T, nodes []*node) (check func()) {
 	t.Helper()
 	a, b := nodes[0], nodes[1]
 	name := unique("guarded")

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// useLevel5 creates a network with discovery, which came with level 5, and starts a container in it on each node. The
+// useDiscovery creates a network with discovery, and starts a container in it on each node. The
 // returned function checks that each node's discovery socket lists all these containers.
-func useLevel5(t *testing.T, nodes []*node) (check func()) {
+func useDiscovery(t *testing.T, nodes []*node) (check func()) {
 	t.Helper()
 	const network = "public"
 	nodes[0].cli("network", "create", network, "--discovery")
