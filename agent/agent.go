@@ -28,6 +28,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/pendingdel"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -77,6 +78,8 @@ type Config struct {
 	Retention Retention
 	// Dir keeps what was asked for by other means than labels; "": in memory only.
 	Dir string
+	// PendingDels has the CNI DELs that arrived while no agent ran. A queue needs Dir.
+	PendingDels pendingdel.Queue
 	// Node tells this node's CNI attachments from those with the same ID on other nodes.
 	Node ipam.NodeID
 	// Boot is the id of the machine's present boot; "": not known.
@@ -112,6 +115,8 @@ type Agent struct {
 	locks    subjectLocks
 	adoption chan struct{} // closed when the agent has adopted what an earlier one left
 	started  time.Time     // of the adoption
+
+	pendingDelsDone chan struct{} // closed after adoption, when CNI's ADDs may begin
 
 	networks networkVersions
 
@@ -154,7 +159,7 @@ func New(cfg Config) *Agent {
 	}
 	a := &Agent{
 		cfg: cfg, log: cfg.Logger, now: time.Now, queue: newQueue(), events: newEventLog(),
-		requests: newRequests(cfg.Dir, cfg.Boot), adoption: make(chan struct{}), settled: make(chan struct{}),
+		requests: newRequests(cfg.Dir, cfg.Boot), adoption: make(chan struct{}), settled: make(chan struct{}), pendingDelsDone: make(chan struct{}),
 		containers: map[subject]*container{}, hints: map[subject]*hint{}, clients: map[subject]*client{}, looking: map[subject]context.CancelFunc{},
 		attaching: map[netsetup.NSID]subject{}, history: newAddressHistory(cfg.Dir), reclaiming: map[ipam.Owner]bool{},
 	}
@@ -171,6 +176,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	close(a.adoption)
 	a.watchers.Go(func() { a.history.keepSaved(ctx, a.log) })
 	a.watchers.Go(func() { a.rewriteRequests(ctx) })
+	a.watchers.Go(func() { a.finishPendingDels(ctx) })
 	a.queue.run(ctx, a.cfg.Workers, a.work)
 	a.watchers.Wait()
 	a.closeAll()

@@ -17,6 +17,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/pendingdel"
 	"stellar.io/stellar/ipam"
 )
 
@@ -28,6 +29,8 @@ type bed struct {
 	networks  Networks  // nil: default alone
 	kernel    Network   // k, or a wrapper of it
 	retention Retention // nil: no lease is retained
+	// pendingDels is the agent's queue; "": none.
+	pendingDels pendingdel.Queue
 	*testing.T
 	k       *fakeKernel
 	c       *fakeContainerd
@@ -114,7 +117,7 @@ func (b *bed) start() {
 	b.metrics = NewMetrics(b.reg)
 	b.a = New(Config{
 		NodeName: "n1", Node: "0123456789abcdef0123456789abcdef", Containers: b.c, Leases: b.l, Network: b.kernel, Metrics: b.metrics,
-		Logger: log, Dir: b.dir, Hold: b.hold, Networks: b.networks, Retention: b.retention, Barred: func() error {
+		Logger: log, Dir: b.dir, PendingDels: b.pendingDels, Hold: b.hold, Networks: b.networks, Retention: b.retention, Barred: func() error {
 			if why := b.barred.Load(); why != nil {
 				return *why
 			}

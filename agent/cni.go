@@ -32,8 +32,8 @@ func (a *Agent) Add(ctx context.Context, r Request) (Endpoint, error) {
 	if _, err := r.wish(); err != nil {
 		return Endpoint{}, err
 	}
-	if err := a.waitAdopted(ctx); err != nil {
-		return Endpoint{}, err
+	if !chans.Wait(ctx, a.pendingDelsDone) { // They may free the address or the ports that r asks for.
+		return Endpoint{}, context.Cause(ctx)
 	}
 	process := processNS.FindStringSubmatch(r.NetNS)
 	if process == nil || r.IPAMOnly {
@@ -122,22 +122,6 @@ func (a *Agent) addAttachment(ctx context.Context, r Request) (Endpoint, error) 
 	}
 	defer a.await(s, 0, a.now())()
 	return a.request(ctx, r, recordChanged, done)
-}
-
-// Del is CNI's DEL, idempotent: it removes the interface. A container of containerd keeps
-// its address until it is deleted; any other attachment releases it. found is false where
-// there was nothing.
-func (a *Agent) Del(ctx context.Context, r Request) (found bool, err error) {
-	if err := a.waitAdopted(ctx); err != nil {
-		return false, err
-	}
-	for _, had := range a.requests.list(r.same) {
-		found = true
-		if err := a.takeDown(ctx, had); err != nil {
-			return true, err
-		}
-	}
-	return found, nil
 }
 
 // same reports whether b is the attachment that r names.

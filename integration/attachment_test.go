@@ -158,8 +158,13 @@ func TestCNICalls(t *testing.T) {
 	if got, err := c.CollectAttachments(ctx, "stellar", false, []api.Attachment{web}); err != nil || len(got) != 1 {
 		t.Errorf("GC: %v, %v", got, err)
 	}
+	// nerdctl sends a DEL without a namespace before each signal.
+	if found, err := c.DelAttachment(ctx, api.Attachment{Network: "stellar", ContainerID: "default-web-1", Ifname: "eth0"}); err != nil || !found {
+		t.Errorf("DEL without a namespace: %t, %v", found, err)
+	}
+	n.reaches("web-1", "192.0.2.254")
 	for _, want := range []bool{true, false} {
-		if found, err := c.DelAttachment(ctx, api.Attachment{Network: "stellar", ContainerID: "default-web-1", Ifname: "eth0"}); err != nil || found != want && want {
+		if found, err := c.DelAttachment(ctx, web); err != nil || found != want && want {
 			t.Errorf("DEL: %t, %v", found, err)
 		}
 	}

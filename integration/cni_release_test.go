@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -35,9 +36,6 @@ func TestCNITool(t *testing.T) {
 	must("check", "stellar", pod.Path)
 	// Killed between ADD and anything else: the agent knows what it gave.
 	_ = n.stopAgent(syscall.SIGKILL) // The error is the signal.
-	if _, err := b.cnitool("del", "stellar", pod.Path); err == nil || !strings.Contains(err.Error(), "no agent at") {
-		t.Errorf("DEL without an agent, which would leak: %v", err)
-	}
 	n.startAgent()
 	must("check", "stellar", pod.Path)
 	pod.Run(t, "ping", "-c", "1", "-w", pingWait, "192.0.2.254")
@@ -47,6 +45,20 @@ func TestCNITool(t *testing.T) {
 		t.Errorf("after DEL: %s", out)
 	}
 	must("del", "stellar", pod.Path)
+	// A DEL without an agent succeeds, and the next agent carries it out.
+	must("add", "stellar", pod.Path)
+	_ = n.stopAgent(syscall.SIGKILL) // The error is the signal.
+	must("del", "stellar", pod.Path)
+	n.startAgent()
+	n.eventually("the interface and the address are gone", func() error {
+		if out, err := pod.Output("ip", "link", "show", "eth0"); err == nil {
+			return errors.New(out)
+		}
+		if left, err := n.list(); len(left) > 0 || err != nil {
+			return errors.Join(err, fmt.Errorf("endpoints: %+v", left))
+		}
+		return nil
+	})
 	// Its cache is empty now, and CHECK has nothing to compare with.
 	if _, err := b.cnitool("check", "stellar", pod.Path); err == nil {
 		t.Error("CHECK of what never was")

@@ -141,11 +141,10 @@ func (b *crashBed) cniDown() crashOp {
 	return crashOp{
 		before: func() {
 			b.runContainer(testx.Run{ID: id})
-			up := at
-			up.NetNS = fmt.Sprintf("/proc/%d/ns/net", b.pidOf(id))
+			at.NetNS = fmt.Sprintf("/proc/%d/ns/net", b.pidOf(id))
 			ctx, cancel := b.ctx()
 			defer cancel()
-			_, err := b.api.AddAttachment(ctx, api.AttachmentSpec{Attachment: up})
+			_, err := b.api.AddAttachment(ctx, api.AttachmentSpec{Attachment: at})
 			b.must(err)
 			b.settled(id)
 		},

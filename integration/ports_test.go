@@ -113,6 +113,13 @@ func TestPublishedByNerdctl(t *testing.T) {
 	b.answers(b.outside, "192.0.2.1:8081")
 	start("cni", "-p", "8082:7000", "--net", "stellar") // nerdctl listens there, too
 	b.answers(b.outside, "192.0.2.1:8082")
+	b.must(append(data, "kill", "--signal", "WINCH", "cni")...) // nerdctl sends a DEL first, but the program goes on.
+	b.answers(b.outside, "192.0.2.1:8082")
+	_ = b.stopAgent(syscall.SIGKILL) // The error is the signal.
+	b.must(append(data, "kill", "--signal", "WINCH", "cni")...)
+	b.startAgent()
+	b.awaitReady()
+	b.answers(b.outside, "192.0.2.1:8082")
 	if out, err := b.do(slices.Concat(data, []string{"run", "--rm", "--pull=never", "-p", "8081:7000", "--net", "stellar"}, program)...); err == nil || !strings.Contains(err.Error(), "container default/label publishes it") {
 		t.Errorf("a port that is taken: %v\n%s", err, out)
 	}

@@ -28,6 +28,7 @@ import (
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/logs"
+	"stellar.io/stellar/internal/base/pendingdel"
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/monitor"
@@ -269,6 +270,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		Hold:             holdOf(p.Hold),
 		NameFiles:        n.nameFiles(ctx, g, p),
 		Node:             n.id.ID,
+		PendingDels:      pendingdel.Beside(n.opts.Config.SocketPath()),
 		ClientCNI:        events.CtrCNI,
 		Barred:           p.Removed,
 		Exits:            p.Exits,

@@ -7,9 +7,7 @@
 // CNI 0.3.1 to 1.1.0: ADD, DEL, CHECK, STATUS, GC, VERSION.
 //
 // DEL succeeds for what never was, however often it comes and without a namespace.
-// It fails, with "try again later", where the agent does not answer: to report
-// success would leak the address of an attachment that no containerd container
-// stands for, since nobody would ask again.
+// Without an agent, DEL succeeds too, and is queued for the next agent; see package pendingdel.
 package cniplugin
 
 import (
@@ -200,6 +198,9 @@ func (p *plugin) add(a *skel.CmdArgs, override bool) *types.Error {
 	if e != nil {
 		return fromAgent(e)
 	}
+	if err := p.cancelPendingDel(p.agentConf(c), spec.Attachment); err != nil {
+		return err
+	}
 	for _, a := range w.ipv6 {
 		if a != got.IPv6Address.Addr() {
 			w.warnings = append(w.warnings, "the interface does not get "+a.String()+": its IPv6 address follows from the cluster's settings ipv6 and ipv6-prefix")
@@ -215,23 +216,6 @@ func (p *plugin) add(a *skel.CmdArgs, override bool) *types.Error {
 func printed(r *current.Result, version string) *types.Error {
 	if err := types.PrintResult(r, version); err != nil {
 		return types.NewError(types.ErrIOFailure, "write the result: "+err.Error(), "")
-	}
-	return nil
-}
-
-func (p *plugin) del(a *skel.CmdArgs) *types.Error {
-	c, err := p.parseLookup(a.StdinData)
-	if err != nil {
-		return err
-	}
-	client, ctx, cancel, err := p.dial(c.agentConf)
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	e := patiently(ctx, func() error { _, e := client.Del(ctx, p.attachment(c.Name, a)); return e })
-	if e != nil && api.CodeOf(e) != api.CodeNotFound {
-		return fromAgent(e)
 	}
 	return nil
 }

@@ -235,13 +235,13 @@ func TestGC(t *testing.T) {
 	}
 }
 
-// TestAgentDown: ADD and DEL are to be tried again, STATUS says so, and VERSION
+// TestAgentDown: ADD and GC are to be tried again, STATUS says so, and VERSION
 // needs nobody.
 func TestAgentDown(t *testing.T) {
 	t.Parallel()
 	a := start(t)
 	down := map[string]any{"address": "unix:///nonexistent/s", "cni.dev/valid-attachments": []any{}}
-	for command, code := range map[string]uint{"ADD": 11, "DEL": 11, "GC": 11, "STATUS": 50} {
+	for command, code := range map[string]uint{"ADD": 11, "GC": 11, "STATUS": 50} {
 		e := a.run(t, call{command: command, keys: down}).Error()
 		if e == nil || e.Code != code || !strings.Contains(e.Msg, "/nonexistent/s") || !strings.Contains(e.Details, "agent running") {
 			t.Errorf("%s: %+v, want code %d", command, e, code)
