@@ -67,6 +67,10 @@ func (a *Agent) adoptOwner(o ipam.Owner, e *netsetup.Endpoint) {
 		return
 	}
 	p, s := a.newPass(subjectOf(o), hint{}), subjectOf(o)
+	if a.cfg.Hold != nil && !s.isAttachment() {
+		// At boot, containerd restarts its containers before its API answers.
+		a.cfg.Hold.Arm(s.Key, 0)
+	}
 	idle := ""
 	if s.isAttachment() {
 		p.inspector.assigner.applyRequest(r, a.requests.adopt(s))
@@ -114,6 +118,10 @@ func (a *Agent) enter(r *record) (present bool) {
 	c.shared.records = append(c.shared.records, r)
 	return false
 }
+
+// Adopted returns a channel that closes when the agent has adopted what an earlier one left. From then on, the agent holds
+// the program of each container that has a lease, even if containerd has not answered yet.
+func (a *Agent) Adopted() <-chan struct{} { return a.adoption }
 
 // waitAdopted waits until the agent has adopted what an earlier one left.
 func (a *Agent) waitAdopted(ctx context.Context) error {

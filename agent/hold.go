@@ -62,6 +62,9 @@ func (h *startHold) update(ctx context.Context, rec *record) {
 	if h.agent.cfg.Hold == nil || h.c.isAttachment() {
 		return
 	}
+	if neverInspected := !h.c.known && h.c.absent.IsZero(); neverInspected {
+		return // Only an answer of containerd can show that the container needs no hold.
+	}
 	if !slices.ContainsFunc(h.c.order, (*record).holdable) {
 		h.agent.cfg.Hold.Disarm(h.c.Key)
 		return

@@ -32,7 +32,8 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(agentGCPercent)
 	}
-	opts.Listeners = health.NewFDStore()
+	opts.Listeners, opts.Hold = health.NewFDStore(), new(node.Hold)
+	defer opts.Hold.Close()
 	for {
 		reset, err := finishReset(ctx, opts.Config)
 		if err != nil {

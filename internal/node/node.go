@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
@@ -64,6 +63,8 @@ type Options struct {
 	DNSVersion string
 	// Listeners keeps the discovery sockets open from one Node to the next. If it is nil, the Node gets its own store.
 	Listeners *health.FDStore
+	// Hold keeps programs held from one Node to the next. If it is nil, Run uses its own.
+	Hold *Hold
 }
 
 // Node is one node's process. Make it with New, run it with Run.
@@ -151,6 +152,11 @@ func New(opts Options) (*Node, error) {
 // ended. Nothing is taken from the kernel: containers keep their networks. After
 // membership.ErrRestart it is to be made anew, and run.
 func (n *Node) Run(ctx context.Context) error {
+	if n.opts.Hold == nil {
+		n.opts.Hold = new(Hold)
+		defer n.opts.Hold.Close()
+	}
+	defer n.opts.Hold.handOver()
 	process := ctx
 	g, ctx := errgroup.WithContext(ctx)
 	n.setPhase("starting")
@@ -255,7 +261,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	if err := n.settleMode(ctx, p, later); err != nil {
 		return n.awaitKernel(ctx, p, err)
 	}
-	p.Hold = n.newHold(func(k events.Key, pid int, at time.Time) { p.Agent.Held(k, pid, at) })
+	p.Hold = n.opts.Hold.open(n.opts.Config, n.log)
 	offers := n.newAnnouncer(p)
 	p.DockerHealth = dockerstate.NewHealthWatcher(n.opts.Config.Docker.Address, offers.Changed)
 	p.offers.Store(offers)
@@ -330,7 +336,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return p.clients.Run(ctx) })
 	g.Go(func() error { return n.runForwards(ctx, p) })
 	g.Go(func() error { return n.connectCatalog(ctx, p) })
-	runHold(ctx, g, p.Hold)
+	n.runHold(ctx, g, p)
 	g.Go(func() error { return p.Agent.Run(ctx) })
 	g.Go(func() error { return p.External.Run(ctx) })
 	g.Go(func() error { return offers.Run(ctx) })

@@ -40,6 +40,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -159,6 +160,8 @@ type Holder struct {
 	log *slog.Logger
 	// newInotify is unix.InotifyInit1 but in tests.
 	newInotify func() (int, error)
+	// minDeadline is a time.Duration; see SetMinDeadline.
+	minDeadline atomic.Int64
 
 	mu      sync.Mutex // guards what follows
 	armed   map[Key]arming
@@ -221,6 +224,13 @@ func (h *Holder) Arm(k Key, deadline time.Duration) {
 	h.armed[k] = a
 	h.mu.Unlock()
 	h.tell(func(l *loop) { l.arm(k, a) })
+}
+
+// SetMinDeadline makes d the least deadline of the present holds, and of those that begin until the next call. A present
+// hold is never shortened. SetMinDeadline does not block.
+func (h *Holder) SetMinDeadline(d time.Duration) {
+	h.minDeadline.Store(int64(d))
+	h.tell(func(l *loop) { l.trace.extend(d) })
 }
 
 // plain reports whether s is the name of one directory entry.

@@ -192,6 +192,38 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
+// TestMinDeadline: a hold lasts for the least deadline, whether that was set before or after the seizure, and also
+// after the least deadline has been lowered again.
+func TestMinDeadline(t *testing.T) {
+	const least = 600 * time.Millisecond
+	for name, setBefore := range map[string]bool{"before the seizure": true, "after the seizure": false} {
+		t.Run(name, func(t *testing.T) {
+			b := newBed(t, func(c *Config) { c.Deadline = least / 3 })
+			p := park(t, 0)
+			b.h.Arm(one, 0)
+			if setBefore {
+				b.h.SetMinDeadline(least)
+			}
+			// On the loop's thread, so that the deadline cannot fire before the exec.
+			b.h.tell(func(l *loop) {
+				p.announce(b.root, one)
+				within(t, "the init is seized", func() bool { l.watch.read(); return l.trace.held[p.pid] != nil })
+				p.start()
+				waitStopped(t, p)
+				if !setBefore {
+					b.h.SetMinDeadline(least)
+				}
+				b.h.SetMinDeadline(0)
+				l.commands(b.h.wakeup)
+			})
+			p.waitRan()
+			if e := b.waitEnd(p); e.How != Expired || e.Held < least {
+				t.Errorf("end: %+v, want an expiry after %s", e, least)
+			}
+		})
+	}
+}
+
 // TestParkedBeyondDeadline: an init that was not started by its deadline is left
 // alone from then on, also when its file is seen again.
 func TestParkedBeyondDeadline(t *testing.T) {

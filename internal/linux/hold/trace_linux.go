@@ -59,7 +59,8 @@ func (tr *tracer) seize(k Key, e *entry, p initProcess) {
 		return
 	}
 	tr.l.h.setReason(&tr.l.h.refusal, "")
-	t := &tracee{key: k, pid: p.pid, e: e, seized: now, deadline: now.Add(e.deadline)}
+	deadline := max(e.deadline, time.Duration(tr.l.h.minDeadline.Load()))
+	t := &tracee{key: k, pid: p.pid, e: e, seized: now, deadline: now.Add(deadline)}
 	tr.held[p.pid] = t
 	// The pid named the process that was looked at until now only if that one is
 	// still there, dead or alive.
@@ -201,6 +202,15 @@ func (tr *tracer) stopped(t *tracee, ws unix.WaitStatus) {
 		}
 	default:
 		_ = ptrace(unix.PTRACE_CONT, t.pid, 0)
+	}
+}
+
+// extend lets each present hold last for at least d from its seizure.
+func (tr *tracer) extend(d time.Duration) {
+	for _, t := range tr.held {
+		if later := t.seized.Add(d); later.After(t.deadline) {
+			t.deadline = later
+		}
 	}
 }
 

@@ -2,20 +2,21 @@ package health
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"stellar.io/stellar/agent"
 	"stellar.io/stellar/internal/base/chans"
 )
 
 // readyPause bounds how long READY waits for the first round over the
-// containers: a containerd that is down must not make systemd give up.
+// containers: a containerd that hangs must not make systemd give up.
 const readyPause = 10 * time.Second
+
+// readyPoll is the time between two checks whether READY is due.
+const readyPoll = 10 * time.Millisecond
 
 // Notify tells systemd when the node serves, and as long as it makes progress, until ctx
 // ends. Outside systemd it does nothing. member is closed when the node belongs to a
@@ -64,20 +65,25 @@ func (b *Backend) awaitReady(ctx context.Context, member <-chan struct{}) {
 	defer cancel()
 	for b.Router() == nil {
 		if p, _ := b.Parts(); p != nil {
-			b.awaitScan(ctx, p.Agent.Settled())
+			awaitScan(ctx, p.Agent)
 			return
 		}
-		if !chans.Sleep(ctx, 10*time.Millisecond) {
+		if !chans.Sleep(ctx, readyPoll) {
 			return
 		}
 	}
 }
 
-// awaitScan waits until the agent has looked at the containers once. It does not wait for a containerd without a
-// socket, because that containerd may be Docker's own, and systemd starts Docker only after READY.
-func (b *Backend) awaitScan(ctx context.Context, settled <-chan struct{}) {
-	if _, err := os.Stat(b.Config.Containerd.Address); !errors.Is(err, fs.ErrNotExist) {
-		chans.Wait(ctx, settled)
+// awaitScan waits until the agent has looked at the containers once, or has found that containerd is not running. At
+// boot, systemd starts containerd and Docker only after READY.
+func awaitScan(ctx context.Context, a *agent.Agent) {
+	if !chans.Wait(ctx, a.Adopted()) {
+		return
+	}
+	for !chans.Closed(a.Settled()) {
+		if _, _, unreachable := a.Containerd(); unreachable != nil || !chans.Sleep(ctx, readyPoll) {
+			return
+		}
 	}
 }
 

@@ -93,6 +93,10 @@ func (b *Backend) AddAttachment(ctx context.Context, s api.AttachmentSpec) (api.
 	r.Address, r.MAC, r.Hostname, r.MTU, r.Publish = s.Address, s.MAC, s.Hostname, s.MTU, s.Publish
 	r.Realm, r.Aliases, r.Name = s.StellarNetwork, s.Aliases, s.Name
 	e, err := p.Agent.Add(ctx, r)
+	if errors.Is(err, events.ErrNotConnected) {
+		// At boot, containerd restarts containers before the agent has connected to it. This code makes the plugin retry.
+		return api.AttachmentResult{}, api.Errorf(api.CodeUnhealthy, "%w", err)
+	}
 	if err != nil {
 		return api.AttachmentResult{}, attachmentError(err)
 	}
