@@ -47,6 +47,11 @@ type Config struct {
 	Bridge  string       // empty: DefaultBridge; not used in routed mode
 	Uplinks []string     // interfaces that lead to peers; others that carry container traffic are found
 	Tunnel  string       // one of them, by which this node passes packets on between peers; "": none
+	// LastMTU takes the place of an MTU of 0 until the host has a default route, which at boot may be after the
+	// first attach. 0: 1500.
+	LastMTU int
+	// OnMTU, if set, is called with the MTU of the default route's interface each time that MTU is read. Calls may be concurrent.
+	OnMTU func(mtu int)
 	// ProbePort is the TCP port at which the host resets other nodes' probes from the tunnel; 0: none.
 	ProbePort uint16
 

@@ -92,13 +92,13 @@ func (nd *nodeLinks) updateMTU(c *nlx.Conn) error {
 		if err != nil {
 			return err
 		}
-		mtu = nd.currentMTU()
-		if mtu == 0 {
-			mtu = defaultMTU
-		}
+		mtu = cmp.Or(nd.currentMTU(), nd.cfg.LastMTU, defaultMTU)
 		if len(uplinks) > 0 {
 			if l, err := c.LinkByIndex(uplinks[0]); err == nil {
 				mtu = l.MTU
+				if nd.cfg.OnMTU != nil {
+					nd.cfg.OnMTU(mtu)
+				}
 			}
 		}
 	}

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/httpd"
@@ -46,7 +48,7 @@ func (n *Node) serve(ctx context.Context, g *errgroup.Group) (err error) {
 		run, open = append(run, func() error { return page.Run(ctx, port) }), append(open, port.Close)
 	}
 	if c.MetricsListen.IsValid() {
-		port, err := listenTCP(c.MetricsListen)
+		port, err := n.listenMetrics(ctx, c.MetricsListen)
 		if err != nil {
 			return fmt.Errorf("metrics and health: %w", err)
 		}
@@ -71,11 +73,27 @@ func (n *Node) agentPorts() (ports []netip.AddrPort) {
 	return ports
 }
 
+// listenMetrics opens the port of metrics and health. At boot, DHCP may give the host that port's address only later.
+func (n *Node) listenMetrics(ctx context.Context, at netip.AddrPort) (net.Listener, error) {
+	l, err := listenTCP(ctx, net.ListenConfig{}, at)
+	if !errors.Is(err, unix.EADDRNOTAVAIL) {
+		return l, err
+	}
+	n.log.Warn("the address for metrics and health is not configured on this host yet", "listen", at)
+	return listenTCP(ctx, net.ListenConfig{Control: allowMissingAddress}, at)
+}
+
+func allowMissingAddress(_, _ string, c syscall.RawConn) error {
+	var optionErr error
+	err := c.Control(func(fd uintptr) { optionErr = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) })
+	return errors.Join(err, optionErr)
+}
+
 // listenTCP keeps 0.0.0.0 to IPv4. Go would take IPv6 connections there, too, which a firewall
 // written for that setting does not stop.
-func listenTCP(at netip.AddrPort) (net.Listener, error) {
+func listenTCP(ctx context.Context, lc net.ListenConfig, at netip.AddrPort) (net.Listener, error) {
 	if at.Addr().Is4() {
-		return net.Listen("tcp4", at.String())
+		return lc.Listen(ctx, "tcp4", at.String())
 	}
-	return net.Listen("tcp", at.String())
+	return lc.Listen(ctx, "tcp", at.String())
 }

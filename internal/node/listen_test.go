@@ -38,11 +38,30 @@ func TestHealthWithoutACluster(t *testing.T) {
 func TestListenTCPKeepsFamily(t *testing.T) {
 	t.Parallel()
 	var l net.Listener
-	if err := testx.NewNetNS(t).Do(func() (err error) { l, err = listenTCP(netip.MustParseAddrPort("0.0.0.0:0")); return err }); err != nil {
+	if err := testx.NewNetNS(t).Do(func() (err error) {
+		l, err = listenTCP(t.Context(), net.ListenConfig{}, netip.MustParseAddrPort("0.0.0.0:0"))
+		return err
+	}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
 	if at := l.Addr().String(); !strings.HasPrefix(at, "0.0.0.0:") {
 		t.Errorf("it listens at %s", at)
+	}
+}
+
+// TestMetricsListenBeforeDHCP: a missing address does not keep the agent from starting.
+func TestMetricsListenBeforeDHCP(t *testing.T) {
+	t.Parallel()
+	n, at := lone(t), netip.MustParseAddrPort("192.0.2.1:9642")
+	host := testx.NewNetNS(t)
+	host.Run(t, "ip", "link", "set", "lo", "up")
+	var l net.Listener
+	if err := host.Do(func() (err error) { l, err = n.listenMetrics(t.Context(), at); return err }); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	if got := l.Addr().String(); got != at.String() {
+		t.Errorf("the listener is at %s, want %s", got, at)
 	}
 }

@@ -26,7 +26,9 @@ func (n *Node) netConfig(p *parts) netsetup.Config {
 	if device := p.Ways.Device(); device != "" {
 		uplinks = append(uplinks, device)
 	}
+	lastMTU, saveMTU := rememberMTU(n.opts.Config.DataDir, n.log)
 	return netsetup.Config{
+		LastMTU: lastMTU, OnMTU: saveMTU,
 		Uplinks: uplinks, Tunnel: p.Ways.Device(), ProbePort: monitor.ProbePort,
 		Node: n.id.ID, Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Subnet.Gateway(),
 		Mode: p.Subnet.Mode, MTU: n.opts.Config.MTU, Bridge: n.opts.Config.Bridge, Masquerade: n.opts.Config.Masquerade,

@@ -1,10 +1,12 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/internal/base/atomicfile"
@@ -12,6 +14,7 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
 )
 
 const (
@@ -44,6 +47,10 @@ type Assignment struct {
 func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err error) {
 	defer func() { n.assigned = h }()
 	before, known := n.Remembered()
+	if known && n.cannotReachLeader() {
+		n.log.Info("using the previous subnet until the host has an address", "subnet", before.Subnet.Prefix)
+		return before, true, nil
+	}
 	deadline := time.Now().Add(claimTimeout)
 	for attempt := 0; ; attempt++ {
 		h, err := n.claimOnce(ctx, 0)
@@ -73,6 +80,13 @@ func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err
 			return h, false, err
 		}
 	}
+}
+
+// cannotReachLeader reports whether the node has no node-to-node port, and is not the only voter. At boot containerd
+// waits for the agent, so the agent does not wait for an answer that cannot come.
+func (n *Member) cannotReachLeader() bool {
+	isOtherVoter := func(p raftstore.Peer) bool { return p.Voter && p.ID != n.id.ID }
+	return n.Port == nil && (n.Follows() || slices.ContainsFunc(n.Store.Peers(), isOtherVoter))
 }
 
 // awaitNextClaim waits for the delay, but returns early when a leader appears.
@@ -110,6 +124,11 @@ func refused(err error) bool {
 func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, err error) {
 	failpoint.Hit(failpoint.NodeClaim)
 	member := n.Registration()
+	if at := n.Advertised(); !at.IsValid() || at.Addr().IsUnspecified() {
+		// At boot, the only voter claims its subnet before DHCP has given its address back.
+		before, _ := n.Remembered()
+		member.Address = cmp.Or(before.Address, member.Address)
+	}
 	if n.TLS != nil {
 		if id, ok := n.TLS.Identity(); ok && id.Role == ipam.RoleNode {
 			member.Role = id.Role // what its certificate may say of itself, and no more
