@@ -185,6 +185,7 @@ func TestClusterDrain(t *testing.T) {
 		}
 		return nil
 	})
+	b.refuses(124, "node is draining", "wait", "ready", "--timeout", "2s")
 	b.reaches("before", "192.0.2.254")
 	// A new task of a container that has an address is nothing new.
 	if err := b.containerd.KillTask("default", "before"); err != nil {
@@ -201,6 +202,7 @@ func TestClusterDrain(t *testing.T) {
 		t.Errorf("on a draining node: %+v", e)
 	}
 	b.cli("node", "drain", "b", "--off")
+	b.cli("wait", "ready")
 	b.await("new", "attached")
 	b.reaches("new", "192.0.2.254")
 }

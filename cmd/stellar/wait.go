@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/observe/health"
 )
 
@@ -35,12 +36,13 @@ func (a *app) waitCommand() *cobra.Command {
 func (a *app) waitReadyCommand() *cobra.Command {
 	var ignoreContainerd bool
 	cmd := a.waitStatusCommand("ready", "Wait until this node can attach containers", "the node is not ready",
-		func(cl *client.Client, seen *api.StatusReport) condition {
+		func(cl *client.Client, _ *api.StatusReport) condition {
 			if ignoreContainerd {
 				return readyExceptContainerd(cl)
 			}
-			return readyNow(cl, seen)
+			return attachesNow(cl)
 		})
+	cmd.Long = "A drained node attaches no new containers, so the command waits for the end of the drain."
 	cmd.Example = "  stellar wait ready --timeout 2m"
 	cmd.Flags().BoolVar(&ignoreContainerd, "ignore-containerd", false, "do not wait for a containerd that is not running")
 	return cmd
@@ -101,25 +103,54 @@ func readyNow(cl *client.Client, seen *api.StatusReport) condition {
 		if seen != nil {
 			*seen = r
 		}
-		if seen == nil { // a peer that is cut off, or a failed network, makes the report unhealthy, but the node is ready
-			r.Checks = slices.DeleteFunc(r.Checks, func(c api.Check) bool {
-				return c.Name == api.CheckEncryption || c.Name == api.CheckNetworkFailed || c.Name == api.CheckIPv6
-			})
+		if seen == nil {
+			r = withoutPartialFailures(r)
 		}
-		if bad := notOK(r, api.Err); bad != "" {
-			return notYet{bad}
-		}
-		if err := checkOK(r, api.CheckReady); err != nil {
+		return checkReady(r)
+	}
+}
+
+// withoutPartialFailures drops the checks that make a report unhealthy although the node is ready, such as the check for a
+// peer that is cut off.
+func withoutPartialFailures(r api.StatusReport) api.StatusReport {
+	r.Checks = slices.DeleteFunc(r.Checks, func(c api.Check) bool {
+		return c.Name == api.CheckEncryption || c.Name == api.CheckNetworkFailed || c.Name == api.CheckIPv6
+	})
+	return r
+}
+
+// checkReady returns a notYet if the report has an error, or if the node is still starting.
+func checkReady(r api.StatusReport) error {
+	if bad := notOK(r, api.Err); bad != "" {
+		return notYet{bad}
+	}
+	if err := checkOK(r, api.CheckReady); err != nil {
+		return err
+	}
+	if pending, ok := r.Check(health.DockerPending); ok {
+		return notYet{pending.Reason}
+	}
+	return nil
+}
+
+// attachesNow is like readyNow, but does not hold on a drained node.
+func attachesNow(cl *client.Client) condition {
+	return func(ctx context.Context) error {
+		r, err := cl.Status(ctx)
+		if err != nil {
 			return err
 		}
-		if pending, ok := r.Check(health.DockerPending); ok {
-			return notYet{pending.Reason}
+		if err := checkReady(withoutPartialFailures(r)); err != nil {
+			return err
+		}
+		if member, _ := r.Check(membership.CheckName); member.State == api.Warn {
+			return notYet{member.Reason}
 		}
 		return nil
 	}
 }
 
-// readyExceptContainerd is like readyNow, but also holds when the node is up and containerd is not connected.
+// readyExceptContainerd is like attachesNow, but also holds when the node is up and containerd is not connected.
 func readyExceptContainerd(cl *client.Client) condition {
 	return func(ctx context.Context) error {
 		r, err := cl.Status(ctx)
@@ -130,7 +161,7 @@ func readyExceptContainerd(cl *client.Client) condition {
 		if c, isUp := r.Check("containerd"); isUp && c.State != api.OK {
 			return nil
 		}
-		return readyNow(cl, nil)(ctx)
+		return attachesNow(cl)(ctx)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/membership"
 )
 
 // alivePatience is how long the parts of the agent may take to answer before it counts
@@ -86,7 +87,7 @@ func plainText(w http.ResponseWriter, code int) {
 func writeReady(w http.ResponseWriter, report api.StatusReport, ignoreLeader, verbose bool) {
 	keeps := func(c api.Check) bool {
 		switch c.Name {
-		case api.CheckReady:
+		case api.CheckReady, membership.CheckName: // The membership of a drained node is a warning.
 			return c.State != api.OK
 		case api.CheckLeader:
 			return c.State != api.OK && !ignoreLeader

@@ -38,6 +38,7 @@ func TestReadyz(t *testing.T) {
 		{"no leader, ignored", []api.Check{ready, away}, true, false, 200, "ready\n"},
 		{"no leader, ignored, verbose", []api.Check{ready, away}, true, true, 200, "OK   ready\nWARN leader: no leader answers\nready\n"},
 		{"starting", []api.Check{starting, away}, true, false, 503, "WARN ready: waiting for containerd\nnot ready\n"},
+		{"drained", []api.Check{ready, leader, check("membership", api.Warn, "draining")}, false, false, 503, "WARN membership: draining\nnot ready\n"},
 		{"an error", []api.Check{ready, leader, full}, true, false, 503, "ERR  disk: full\nnot ready\n"},
 		{"nothing is known", nil, false, false, 503, "ERR  ready: not known\nERR  leader: not known\nnot ready\n"},
 	} {
