@@ -6,6 +6,7 @@ package endpoints
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"stellar.io/stellar/agent"
@@ -54,10 +55,18 @@ func (b *Backend) EndpointsElsewhere(ctx context.Context) (all []api.Endpoint, s
 	for _, a := range membership.AskPeers(ctx, p, membership.RelayTimeout, func(ctx context.Context, c *client.Client) ([]api.Endpoint, error) { return c.Endpoints(ctx, "") }) {
 		all = append(all, a.Value...)
 		if a.Err != nil {
-			silent = append(silent, api.SilentNode{Node: a.Node.Name, Error: a.Err.Error()})
+			silent = append(silent, api.SilentNode{Node: a.Node.Name, Error: whySilent(a.Err)})
 		}
 	}
 	return all, silent, ctx.Err()
+}
+
+// whySilent says why a node's containers cannot be listed. `stellar check` has the cause of a failed connection.
+func whySilent(err error) string {
+	if errors.Is(err, context.DeadlineExceeded) || api.CodeOf(err) == api.CodeUnreachable {
+		return "its agent does not answer"
+	}
+	return err.Error()
 }
 
 // Describe returns an endpoint of a node as the API has it.
