@@ -98,7 +98,7 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 		for _, t := range want.Targets {
 			switch peer, probed := snapshot[t.ID]; {
 			case !probed:
-				snapshot[t.ID] = monitor.Peer{Name: t.Name, Path: t.Path, Addr: t.Addr, State: monitor.Unknown, Silence: -1}
+				snapshot[t.ID] = monitor.Peer{Name: t.Name, Path: t.Path, Addr: t.Addr, Source: t.Source, State: monitor.Unknown, Silence: -1}
 			case peer.Stalled && peer.Path == string(routes.Tunnel) && peer.Unanswered != last.Of(t.ID).Unanswered:
 				p.Ways.Rehandshake(t.Name)
 			}

@@ -6,7 +6,8 @@
 // reports which peers its answers depend on.
 //
 // A probe is a TCP connection attempt. A refused connection counts as an answer, so probes need neither privileges nor
-// a running agent on the peer.
+// a running agent on the peer. A probe goes to the peer's address in its own subnet, which a fresh installation at the
+// peer's host address lacks.
 //
 // A firewall may drop all probes, so a peer that has never answered is unknown rather than dead. Probes cost traffic on
 // metered links, so they are frequent only while DNS answers depend on them, and a received packet replaces a probe. A

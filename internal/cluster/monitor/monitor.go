@@ -167,7 +167,7 @@ func (m *Monitor) Snapshot() Snapshot {
 
 func (m *Monitor) describe(r *record, now time.Time) Peer {
 	p := Peer{
-		Name: r.Name, Path: r.Path, Addr: r.Addr, State: Unknown, RTT: r.rtt, Silence: -1, Unanswered: r.misses,
+		Name: r.Name, Path: r.Path, Addr: r.Addr, Source: r.Source, State: Unknown, RTT: r.rtt, Silence: -1, Unanswered: r.misses,
 		RelayDown: r.dead && m.behindSilentRelay(r), Missing: r.missing(), Stalled: r.stalled(now),
 	}
 	if !r.lastAnswer.IsZero() {

@@ -22,10 +22,11 @@ const (
 // Peer holds the liveness state and probe results of one node.
 type Peer struct {
 	Name string `json:"name"`
-	// Path is the routes.Path that the probes take, and Addr their destination.
-	Path  string         `json:"path"`
-	Addr  netip.AddrPort `json:"addr,omitzero"`
-	State State          `json:"state"`
+	// Path is the routes.Path that the probes take, Addr is their destination, and Source is Target.Source.
+	Path   string         `json:"path"`
+	Addr   netip.AddrPort `json:"addr,omitzero"`
+	Source netip.Addr     `json:"source,omitzero"`
+	State  State          `json:"state"`
 	// RTT is the round-trip time of the last answered probe, or zero if no probe was answered.
 	RTT time.Duration `json:"rtt,omitempty"`
 	// Silence is the monotonic time since the last answer. It is negative if the peer has never answered.

@@ -21,6 +21,9 @@ const (
 	unanswered
 )
 
+// Answers sends one probe outside any Monitor, and reports whether the target answers before ctx ends.
+func Answers(ctx context.Context, t Target) bool { return connect(ctx, t) == answered }
+
 // connect probes a target. An accepted and a refused connection are both answers.
 func connect(ctx context.Context, t Target) result {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -29,7 +29,7 @@ func (s Snapshot) Refresh(ctx context.Context, want func(Peer) bool) Snapshot {
 			continue
 		}
 		probes.Go(func() {
-			res := probeNow(ctx, Target{Addr: p.Addr})
+			res := probeNow(ctx, Target{Addr: p.Addr, Source: p.Source})
 			mu.Lock()
 			defer mu.Unlock()
 			out[id] = p.after(res)

@@ -60,7 +60,7 @@ var (
 	Masquerade   = module("nft_masq", Always, "outgoing traffic")
 	FibIPv4      = module("nft_fib_ipv4", Always, "published ports and named networks")
 	FibIPv6      = module("nft_fib_ipv6", OnDemand, "IPv6")
-	RejectIPv4   = module("nft_reject_ipv4", Always, "tunnels and connected Docker networks")
+	RejectIPv4   = module("nft_reject_ipv4", Always, "liveness probes and connected Docker networks")
 	RejectIPv6   = module("nft_reject_ipv6", OnDemand, "IPv6")
 	Socket       = module("nft_socket", Optional, "connected Docker networks and for sharing port 53")
 	Labels       = builtIn("CONFIG_NF_CONNTRACK_LABELS", Optional, "Docker networks, forwarded ports and several uplinks")

@@ -68,7 +68,7 @@ type Host struct {
 	Tunnel string // The name of the WireGuard interface, if the node has one.
 
 	AgentPorts []netip.AddrPort // The addresses at which this node's agent listens.
-	ProbePort  uint16           // The TCP port to which other nodes send liveness probes through the tunnel.
+	ProbePort  uint16           // The TCP port to which other nodes send liveness probes.
 	Masquerade bool
 
 	HasIPv6        bool // The kernel supports IPv6.

@@ -44,13 +44,13 @@ func (b *builder) requireTunnelTo(condition rules.Expr) (list []rules.Rule) {
 	return ipv4Only(list...)
 }
 
-// answerProbes returns a rule that answers other nodes' liveness probes on the tunnel with a TCP reset. The rule runs
+// answerProbes returns a rule that answers other nodes' liveness probes with a TCP reset, on every path. The rule runs
 // before the host's firewall, which might drop the probes. It works even while the agent is stopped.
 func (b *builder) answerProbes() []rules.Rule {
-	if b.Tunnel == "" || b.ProbePort == 0 {
+	if b.ProbePort == 0 {
 		return nil
 	}
-	return oneRule("answer other nodes' liveness probes", in(b.Tunnel), toPort(unix.IPPROTO_TCP, b.ProbePort), rules.In(b.nodeAddrs(), rules.Source), rules.Reset())
+	return oneRule("answer other nodes' liveness probes", toPort(unix.IPPROTO_TCP, b.ProbePort), rules.In(b.nodeAddrs(), rules.Source), rules.Reset())
 }
 
 // dropRedirects returns rules that drop the host's ICMP redirects. The kernel sends a redirect when it routes a packet

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -39,6 +40,8 @@ type host struct {
 	off      bool
 	filtered bool // the switch drops its packets of containers
 	keyless  bool
+	deaf     bool   // its firewall drops the probes of the containers' path
+	released bool   // it runs level 8, which does not probe that path
 	stop     func() // ends its agent; nil: it has none
 	answered chan answered
 	// What it has published.
@@ -150,7 +153,7 @@ func (h *host) view() (v lanView) {
 		v = lanView{lan: h.lan, published: h.published, link: h.link, first: h.name == "a"}
 		for _, o := range h.w.hosts {
 			if o != h {
-				v.others = append(v.others, neighbour{ipam.Node{ID: nodeID(o.name), Name: o.name, Version: ipam.VersionOf("1")}, o.lan, o.link, o.published})
+				v.others = append(v.others, neighbour{ipam.Node{ID: nodeID(o.name), Name: o.name, Version: o.version()}, o.lan, o.link, o.published})
 			}
 		}
 	})
@@ -166,6 +169,26 @@ func (h *host) at(a netip.Addr) *host {
 		}
 	}
 	return nil
+}
+
+func (h *host) version() ipam.Version {
+	if h.released {
+		return ipam.Version(strings.Replace(string(ipam.VersionOf("")), strconv.Itoa(ipam.Level), "8", 1))
+	}
+	return ipam.VersionOf("1")
+}
+
+func (h *host) pathAnswers(_ context.Context, n neighbour) (answers, isDirect bool) {
+	h.w.do(func() {
+		o := h.w.hosts[n.Name]
+		isDirect = !h.released
+		passes := h.at(n.link) == o && !h.filtered && !o.filtered
+		answers = isDirect && passes && !o.deaf
+	})
+	if isDirect && !answers {
+		time.Sleep(pathProbeTimeout)
+	}
+	return answers, isDirect
 }
 
 func (h *host) onLink(netip.Addr) bool { return true }
@@ -385,12 +408,46 @@ func TestLANMoverReconnectsLate(t *testing.T) {
 }
 
 func TestLANSwitchBeginsToDrop(t *testing.T) {
-	inWorld(t, "abc", func(w *world) {
-		w.do(func() { w.hosts["a"].filtered = true })
-		w.expect(proofInterval, "a bc")
-		w.do(func() { w.hosts["a"].filtered = false })
-		w.expect(proofInterval+joinInterval, "abc")
-		w.unchanged("bc")
+	for _, tt := range []struct{ hosts, filtered, want, others string }{
+		{"ab", "a", "a b", ""},
+		{"abc", "a", "a bc", "bc"},
+		{"abc", "abc", "a b c", ""},
+		{"abcdefghij", "e", "abcdfghij e", "abcdfghij"},
+	} {
+		t.Run(tt.filtered+" of "+tt.hosts, func(t *testing.T) {
+			inWorld(t, tt.hosts, func(w *world) {
+				w.filter(tt.filtered, true)
+				w.expect(2*recovery, tt.want)
+				w.expect(time.Hour, tt.want)
+				w.filter(tt.filtered, false)
+				w.expect(2*(proofInterval+joinInterval), tt.hosts)
+				w.unchanged(tt.others)
+			})
+		})
+	}
+}
+
+func (w *world) filter(names string, on bool) {
+	w.do(func() {
+		for _, name := range strings.Split(names, "") {
+			w.hosts[name].filtered = on
+		}
+	})
+}
+
+// A member of level 8 probes no path, and its firewall may drop the probes of the other node.
+func TestLANSwitchDropsBesideOldMember(t *testing.T) {
+	inWorld(t, "ab", func(w *world) {
+		w.do(func() { w.hosts["a"].released, w.hosts["a"].deaf, w.calls = true, true, 0 })
+		const quiet = 5 * time.Minute
+		w.expect(quiet, "ab")
+		w.do(func() {
+			if limit := int(quiet/suspectInterval) + 1; w.calls > limit {
+				t.Errorf("%d link proofs, want at most %d", w.calls, limit)
+			}
+		})
+		w.filter("a", true)
+		w.expect(suspectInterval+recovery, "a b")
 	})
 }
 

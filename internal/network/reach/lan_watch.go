@@ -14,11 +14,14 @@ import (
 )
 
 const (
-	// watchInterval is how often this node sends an ARP probe to a LAN member. These cheap probes detect a machine that
-	// moves but keeps its address. proofInterval is how often a reachable member gets the full test (link proof), which
-	// checks that container packets pass directly in both directions.
+	// watchInterval is how often this node sends a cheap probe to a LAN member; see checkWatched. proofInterval is how
+	// often a reachable member gets the full test (link proof), which checks that container packets pass directly in
+	// both directions.
 	watchInterval = 4 * time.Second
 	proofInterval = 10 * time.Minute
+	// suspectInterval replaces proofInterval while a member answers ARP but no probe of the containers' path. The state
+	// can last, because a host's firewall may drop those probes.
+	suspectInterval = 40 * time.Second
 	// When a member disappears, its link is retested every retryInterval until retryPeriod has passed. A test is
 	// conclusive only if the member's agent answers. After a move, the request may have to be relayed by a server, and
 	// retryPeriod gives the moved node time to reconnect.
@@ -44,11 +47,12 @@ const (
 // lanMember is another member of this node's LAN.
 type lanMember struct {
 	neighbour
-	mac      net.HardwareAddr // the hardware address at the last successful proof
-	verdict  verdict
-	failures int       // consecutive proofs that failed although the agent answered
-	absent   time.Time // when the member went missing; zero while it is present
-	next     time.Time // when the next proof is due
+	mac       net.HardwareAddr // the hardware address at the last successful proof
+	verdict   verdict
+	failures  int       // consecutive proofs that failed although the agent answered
+	absent    time.Time // when the member went missing; zero while it is present
+	next      time.Time // when the next proof is due
+	suspected time.Time // when an unanswered probe of the path last caused a proof
 }
 
 func (m *lanMember) present() bool { return m.verdict == passed || m.verdict == seen }
@@ -134,9 +138,8 @@ func (k *lanKeeper) watch(ctx context.Context, v lanView) (leave bool) {
 	ring := k.syncMembers(v)
 	if now := time.Now(); !now.Before(k.nextWatch) {
 		k.nextWatch = chans.OnTick(now, watchInterval)
-		m := k.watched(ring)
-		if m != nil && k.probe.resolve(ctx, m.link, m.mac) == nil && k.probe.resolve(ctx, m.link, m.mac) == nil {
-			k.proveAll()
+		if m := k.watched(ring); m != nil {
+			k.checkWatched(ctx, m)
 		}
 	}
 	// A failed link test must be repeated before it counts. While such repeats are in progress, postpone the tests of
@@ -156,7 +159,43 @@ func (k *lanKeeper) watch(ctx context.Context, v lanView) (leave bool) {
 		}
 	}
 	proofs.Wait()
+	if proved && !confirming {
+		retestAfterDrop(ring)
+	}
 	return proved && ctx.Err() == nil && outvoted(k.self, ring)
+}
+
+// checkWatched probes the containers' path to m, and schedules link proofs if m does not answer. ARP then tells a machine
+// that has moved but kept its address from a switch that has begun to drop container packets.
+func (k *lanKeeper) checkWatched(ctx context.Context, m *lanMember) {
+	answers, isDirect := k.probe.pathAnswers(ctx, m.neighbour)
+	if answers {
+		return
+	}
+	answersARP := func() bool { return k.probe.resolve(ctx, m.link, m.mac) != nil }
+	onLink := answersARP()
+	if !onLink {
+		onLink = answersARP()
+	}
+	switch {
+	case !onLink:
+		k.proveAll()
+	case isDirect && time.Since(m.suspected) >= suspectInterval:
+		m.suspected, m.next = time.Now(), time.Time{}
+	}
+}
+
+// retestAfterDrop schedules a proof with each present member if container packets to some member have just been dropped
+// for the first time. Those proofs show whether the filter is at this node's port or at that member's.
+func retestAfterDrop(ring []*lanMember) {
+	if !slices.ContainsFunc(ring, func(m *lanMember) bool { return m.verdict == dropped && m.failures == 1 }) {
+		return
+	}
+	for _, m := range ring {
+		if m.present() {
+			m.next = time.Time{}
+		}
+	}
 }
 
 // syncMembers selects the LAN members to run link proofs with, and stores them in k.members. They are the nodes that follow
@@ -189,11 +228,11 @@ func (k *lanKeeper) syncMembers(v lanView) (ring []*lanMember) {
 	return ring
 }
 
-// watched returns the member to probe with ARP, or nil. Each node watches its successor in the ring, so at least one node
+// watched returns the member to probe, or nil. Each node watches its successor in the ring, so at least one node
 // notices any split of the LAN. That node's link proofs then alert the other members. In a LAN of two nodes, only one node
-// watches.
+// watches, unless that node's release does not probe the containers' path.
 func (k *lanKeeper) watched(ring []*lanMember) *lanMember {
-	if len(ring) == 1 && ring[0].ID < k.self && !ring[0].legacy() {
+	if len(ring) == 1 && ring[0].ID < k.self && ring[0].Version.Level() >= plainProbeLevel {
 		return nil
 	}
 	if i := slices.IndexFunc(ring, (*lanMember).present); i >= 0 {

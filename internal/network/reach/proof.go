@@ -14,8 +14,10 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/linkproof"
 )
 
@@ -26,6 +28,8 @@ const (
 	// linkDialTimeout limits a direct connection attempt on the link. callTimeout limits an RPC, which may be relayed by a server.
 	linkDialTimeout = time.Second
 	callTimeout     = 3 * time.Second
+	// pathProbeTimeout limits the probe of a direct path. It is short, because a lost probe costs only a link proof.
+	pathProbeTimeout = 300 * time.Millisecond
 )
 
 var errOffLink = errors.New("not on any link of this node")
@@ -36,6 +40,9 @@ type linkProber interface {
 	onLink(a netip.Addr) bool
 	// resolve returns the hardware address that answers an ARP request, or nil. If want is set, only that hardware address is asked.
 	resolve(ctx context.Context, a netip.Addr, want net.HardwareAddr) net.HardwareAddr
+	// pathAnswers sends one probe between the two nodes' own subnets, by the route that containers use, and reports
+	// whether o has answered. If that route is not direct, it sends nothing, and isDirect is false.
+	pathAnswers(ctx context.Context, o neighbour) (answers, isDirect bool)
 	// dial reports whether the host at o's link address presents o's certificate.
 	dial(ctx context.Context, o neighbour) bool
 	// agentAnswers reports whether o's agent answers an RPC, either directly or through a server.
@@ -64,6 +71,20 @@ func (p hostProber) resolve(ctx context.Context, a netip.Addr, want net.Hardware
 	}
 	mac, _ := resolveMAC(ctx, index, a, want) // Treat any error as a missing reply.
 	return mac
+}
+
+func (p hostProber) pathAnswers(ctx context.Context, o neighbour) (answers, isDirect bool) {
+	p.w.mu.Lock()
+	path := p.w.applied.Peers[o.Name].Path
+	p.w.mu.Unlock()
+	if path != routes.Direct {
+		return false, false
+	}
+	var to netip.Addr
+	p.w.cluster.View(func(s *ipam.State) { to = SubnetAddress(s, o.ID) })
+	ctx, cancel := context.WithTimeout(ctx, pathProbeTimeout)
+	defer cancel()
+	return monitor.Answers(ctx, monitor.Target{Addr: netip.AddrPortFrom(to, monitor.ProbePort), Source: p.w.cfg.Source}), true
 }
 
 func (p hostProber) dial(ctx context.Context, o neighbour) bool {

@@ -8,11 +8,19 @@ import (
 	"stellar.io/stellar/routes"
 )
 
+// plainProbeLevel is the first level at which a node answers probes at its HostAddress on plain paths, whatever its
+// firewall says. At that level a node also probes its LAN's path for containers; see lanKeeper.checkWatched.
+const plainProbeLevel = 9
+
 // ProbeTargets returns the peers for node self to monitor, with their probe addresses and intervals. It uses the paths that
 // Fill has stored in w. It has no side effects, and never returns nil.
 func ProbeTargets(s *ipam.State, self ipam.NodeID, w routes.Wants) []monitor.Target {
 	own, _ := s.Facts(self)
 	relay := ipam.NodeID(s.Setting(ipam.SettingRelay))
+	source := w.Tunnel.Source
+	if !source.IsValid() && w.Device != "" {
+		source = SubnetAddress(s, self)
+	}
 	targets, roles := []monitor.Target{}, []ipam.Role{}
 	for _, p := range w.Peers {
 		sub, ok := s.Subnet(ipam.SubnetKey{Network: ipam.DefaultNetwork, Prefix: p.Subnet})
@@ -31,10 +39,7 @@ func ProbeTargets(s *ipam.State, self ipam.NodeID, w routes.Wants) []monitor.Tar
 				t.Interval = monitor.TunnelInterval
 			}
 		case routes.Direct, routes.Router:
-			t.Addr, _ = netip.ParseAddrPort(m.Address)
-			if f, _ := s.Facts(m.ID); f.Hidden && t.Addr.IsValid() {
-				t.Addr = netip.AddrPortFrom(s.LinkOf(m), t.Addr.Port())
-			}
+			t.Addr, t.Source = plainProbe(s, m, sub, source)
 			if !own.Hidden { // Probe often, because traffic within a server network is free.
 				t.Interval = monitor.FastInterval
 			}
@@ -50,4 +55,22 @@ func ProbeTargets(s *ipam.State, self ipam.NodeID, w routes.Wants) []monitor.Tar
 		}
 	}
 	return targets
+}
+
+// plainProbe returns the destination and the source of the probes to node m on a plain path. source is this node's
+// HostAddress, or zero if the host lacks that address.
+//
+// A probe between the two HostAddresses takes the containers' path, and no other installation at m's host address
+// answers it. If that probe is not possible, the probe goes to the port of m's agent.
+func plainProbe(s *ipam.State, m ipam.Node, sub ipam.Subnet, source netip.Addr) (to netip.AddrPort, from netip.Addr) {
+	facts, _ := s.Facts(m.ID)
+	hasHostAddress := sub.Mode != ipam.ModeRouted || facts.Key != [32]byte{} // In mode routed, the address is the tunnel's.
+	if source.IsValid() && hasHostAddress && m.Version.Level() >= plainProbeLevel {
+		return netip.AddrPortFrom(HostAddress(sub), monitor.ProbePort), source
+	}
+	to, _ = netip.ParseAddrPort(m.Address)
+	if facts.Hidden && to.IsValid() {
+		to = netip.AddrPortFrom(s.LinkOf(m), to.Port())
+	}
+	return to, netip.Addr{}
 }

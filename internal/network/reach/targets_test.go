@@ -54,6 +54,42 @@ func TestProbeTargets(t *testing.T) {
 	}
 }
 
+// TestPlainProbeTargets: a probe on a plain path runs between the nodes' own subnets wherever both nodes can take part.
+func TestPlainProbeTargets(t *testing.T) {
+	t.Parallel()
+	const agentPort = "192.0.2.7:9640 from invalid IP"
+	current := ipam.VersionOf("test")
+	for _, tt := range []struct {
+		name    string
+		version ipam.Version
+		mode    ipam.Mode
+		tunnel  bool   // the peer has WireGuard
+		bridge  string // of the probing node, which has no WireGuard
+		want    string
+	}{
+		{"bridge", current, ipam.ModeBridge, false, "stellar0", "172.16.8.1:9 from 172.16.0.1"},
+		{"routed", current, ipam.ModeRouted, true, "stellar0", "172.16.8.0:9 from 172.16.0.1"},
+		{"the peer has no address", current, ipam.ModeRouted, false, "stellar0", agentPort},
+		{"this node has no address", current, ipam.ModeBridge, false, "", agentPort},
+		{"level 8", (&host{released: true}).version(), ipam.ModeBridge, false, "stellar0", agentPort},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			f := newFixture(t)
+			f.do(ipam.RegisterNode{Node: nodeID("c"), Name: "c", MachineID: "c", Address: "192.0.2.7:9640", Version: tt.version, Mode: tt.mode})
+			f.do(ipam.ClaimSubnet{Node: nodeID("c"), Network: ipam.DefaultNetwork})
+			if tt.tunnel {
+				f.facts("c", "", false)
+			}
+			sub, _ := f.state.SubnetIn(ipam.DefaultNetwork, nodeID("c"))
+			w := routes.Wants{Device: tt.bridge, Peers: []routes.Peer{{Node: "c", Subnet: sub.Prefix, Path: routes.Direct}}}
+			to := ProbeTargets(f.state, nodeID("a"), w)[0]
+			if got := fmt.Sprint(to.Addr, " from ", to.Source); got != tt.want {
+				t.Errorf("the probe goes to %s, want %s", got, tt.want)
+			}
+		})
+	}
+}
+
 // TestTraffic: only packets from the peer itself count, and no mere attempt at a handshake.
 func TestTraffic(t *testing.T) {
 	t.Parallel()
