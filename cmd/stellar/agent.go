@@ -151,10 +151,14 @@ func (c *agentCmd) run(ctx context.Context, _ []string, _, _ io.Writer) error {
 	}
 	logger, kept := newLogger(c.app.releaseStderr(), cfg, c.app.getenv)
 	defer c.rereadOnHangup(logger, kept)()
-	return runAgent(ctx, node.Options{
+	err = runAgent(ctx, node.Options{
 		Config: cfg, Version: buildInfo(), Logger: logger, Logs: kept,
 		StartDNS: func() error { return startDNS(cfg) }, DNSVersion: dnsVersion(),
 	})
+	if disconnectErr := node.DisconnectDuplicate(cfg, err); disconnectErr != nil {
+		return errors.Join(err, disconnectErr)
+	}
+	return err
 }
 
 func (a *app) agentCleanupCommand() *cobra.Command {

@@ -14,10 +14,10 @@ import (
 func (a *app) agentSameMachineCommand() *cobra.Command {
 	var flags agentFlags
 	cmd := &cobra.Command{
-		Use: "same-machine", Short: "Keep the data directory after the machine ID has changed", Args: cobra.NoArgs,
-		Long: "The agent refuses a data directory that was created under another /etc/machine-id, so\n" +
-			"that a cloned machine cannot act as the original node. If this is the original machine\n" +
-			"and only its ID has changed, run this command and then start the agent.",
+		Use: "same-machine", Short: "Confirm that this machine is the node in its data directory", Args: cobra.NoArgs,
+		Long: "The agent refuses a data directory that was created under another /etc/machine-id, and one\n" +
+			"with which another machine has run at the same time. If this machine is to be the node, and\n" +
+			"no other machine runs with its identity, run this command and then start the agent.",
 		Example: "  stellar agent same-machine && systemctl start stellar",
 	}
 	flags.add(cmd, "data-dir")

@@ -14,8 +14,10 @@ import (
 	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/cluster/admin"
 	"stellar.io/stellar/internal/cluster/discovery"
+	"stellar.io/stellar/internal/cluster/duplicates"
 	"stellar.io/stellar/internal/cluster/joining"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/cluster/routers"
 	"stellar.io/stellar/internal/linux/exitlock"
@@ -77,13 +79,14 @@ func (l *Local) RestoreServer(ctx context.Context, b *recovery.Backup, force boo
 	return out, err
 }
 
-// Member combines a membership.Member with the components for recovery, joining, discovery and routers.
+// Member combines a membership.Member with the components for recovery, joining, discovery, duplicates and routers.
 type Member struct {
 	*membership.Member
-	Watcher   *recovery.Watcher
-	admitter  *joining.Admitter
-	discovery *discovery.Discovery
-	feed      *routers.Feed
+	Watcher    *recovery.Watcher
+	admitter   *joining.Admitter
+	discovery  *discovery.Discovery
+	duplicates *duplicates.Detector
+	feed       *routers.Feed
 }
 
 // Open opens this node's node-to-node port and its replicated store. The node must already belong to a cluster.
@@ -94,21 +97,25 @@ func (l *Local) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, 
 	core := &membership.Member{Self: l.Self}
 	m := &Member{
 		Member: core, Watcher: l.Recovery.NewWatcher(core), admitter: joining.NewAdmitter(core, l.host),
-		discovery: discovery.New(core), feed: &routers.Feed{Server: l.Identity().Name, Replica: core},
+		discovery: discovery.New(core), duplicates: duplicates.New(core), feed: &routers.Feed{Server: l.Identity().Name, Replica: core},
 	}
 	core.Hooks = membership.Hooks{
-		ConfigurePort: m.discovery.ConfigurePort, Routers: m.feed.Routers,
-		Admit: m.Watcher.Admit, Verify: m.Watcher.Verify, OnNewGeneration: l.Recovery.SaveHoldings,
+		ConfigurePort: func(c *peer.Config) {
+			m.discovery.ConfigurePort(c)
+			c.OnSighting = m.duplicates.Observe
+		},
+		Routers: m.feed.Routers, Admit: m.Watcher.Admit, Verify: m.Watcher.Verify, OnNewGeneration: l.Recovery.SaveHoldings,
 		OnApply: func(deltas []ipam.Delta) {
 			m.feed.Applied(deltas)
 			m.Watcher.Applied(deltas)
+			m.discovery.Applied(deltas)
 			onApply(deltas)
 		},
 	}
 	if err := core.Open(ctx); err != nil {
 		return nil, err
 	}
-	return m, m.discovery.RefuseDuplicate(ctx)
+	return m, m.duplicates.RefuseAtStart(ctx)
 }
 
 // peerBackend implements peerapi.Backend by embedding the components that serve its RPCs.
@@ -131,6 +138,7 @@ func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handle
 		})
 		m.Port.HandleJoin(peerapi.JoinHandler(m.admitter, gate, log))
 		g.Go(func() error { return m.admitter.KeepCAKey(ctx) })
+		g.Go(func() error { return m.duplicates.Run(ctx) })
 	}
 	m.Member.Serve(ctx, g)
 	m.Watcher.Serve(ctx, g)

@@ -71,6 +71,9 @@ type served struct {
 	p       *Member
 	address string
 	ca      *pki.CA // of the cluster
+
+	running context.Context // ends when the node stops or fails
+	stop    func() error    // stops the node, and returns the error with which it has failed
 }
 
 // serveNode runs a node until the test ends. Without a first one it makes a cluster, else
@@ -156,9 +159,21 @@ func (s *served) run(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	g, ctx := errgroup.WithContext(ctx)
 	s.p.Serve(ctx, g, http.NotFoundHandler(), nil, nil)
-	t.Cleanup(func() {
+	stopped := false
+	s.running = ctx
+	s.stop = func() error {
+		stopped = true
 		cancel()
-		if err := g.Wait(); err != nil && !errors.Is(err, context.Canceled) {
+		if err := g.Wait(); !errors.Is(err, context.Canceled) {
+			return err
+		}
+		return nil
+	}
+	t.Cleanup(func() {
+		if stopped {
+			return
+		}
+		if err := s.stop(); err != nil {
 			t.Error(err)
 		}
 	})

@@ -7,7 +7,6 @@ package discovery
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"strings"
@@ -19,7 +18,9 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/hostaddr"
+	"stellar.io/stellar/ipam"
 )
 
 // Discovery tracks this node's address and NAT status, and keeps the node reachable.
@@ -29,16 +30,18 @@ type Discovery struct {
 	log       *slog.Logger
 	republish chan struct{} // signalled when the address to publish may have changed
 
+	recorded      string        // this node's address in the last applied entry; only Applied accesses it
+	recordChanged chan struct{} // signalled when that address has changed
+
 	// ConfigurePort sets these fields. They stay zero if the node has no node-to-node port.
-	listens       netip.AddrPort
-	uplinks       string // the interfaces that receive packets for the listen address
+	listens       listenPlace
 	prober        *candidates.Prober
 	ownCandidates atomic.Pointer[[]string] // the addresses announced on each new connection
 }
 
 // New returns a Discovery for m. It may be called before m is open.
 func New(m *membership.Member) *Discovery {
-	return &Discovery{member: m, id: m.Identity(), log: m.Logger(), republish: make(chan struct{}, 1)}
+	return &Discovery{member: m, id: m.Identity(), log: m.Logger(), republish: make(chan struct{}, 1), recordChanged: make(chan struct{}, 1)}
 }
 
 // Serve starts the background tasks in g. They run until ctx ends.
@@ -49,6 +52,7 @@ func (d *Discovery) Serve(ctx context.Context, g *errgroup.Group) {
 	}
 	g.Go(func() error { d.prober.Run(ctx); return nil })
 	g.Go(func() error { return d.keepPublished(ctx) })
+	g.Go(func() error { return d.restoreAddress(ctx) })
 	g.Go(func() error { return d.offerConnections(ctx) })
 	g.Go(func() error { return d.keepRelay(ctx) })
 }
@@ -56,70 +60,88 @@ func (d *Discovery) Serve(ctx context.Context, g *errgroup.Group) {
 // addressInterval is the time between checks of the host's address.
 const addressInterval = time.Second
 
-// followAddress restarts the node when the host's address changes. It also restarts the node when the address moves to
-// another interface, because forwarding must be enabled on that interface. Running containers are not affected.
+// listenPlace is an address of the node-to-node port, with the interfaces that receive its packets.
+type listenPlace struct {
+	at      netip.AddrPort
+	uplinks string // empty if the host lacks the address
+}
+
+func placeOf(at netip.AddrPort) listenPlace {
+	return listenPlace{at, strings.Join(hostaddr.Uplinks(at.Addr()), " ")}
+}
+
+// followAddress restarts the node when it should listen at another address. It also restarts the node when the address
+// moves to another interface, because forwarding must be enabled on that interface. Running containers are not affected.
 //
-// The default route may change temporarily, so a change must be seen in two consecutive checks. In addition, a new
-// address is adopted only after the old one has disappeared from all interfaces. An address set with --listen is never
-// replaced.
+// The default route may change temporarily, so a change must be seen in two consecutive checks.
 func (d *Discovery) followAddress(ctx context.Context) error {
-	type place struct {
-		at      netip.AddrPort
-		uplinks string
-	}
-	is := place{d.listens, d.uplinks}
-	var seen place
+	var seen listenPlace
 	changed, stop := hostaddr.Monitor(ctx)
 	defer stop()
 	for settled := false; chans.Wait(ctx, chans.NextTick(addressInterval)); {
 		if !changed() && settled {
 			continue
 		}
-		now := place{d.listens, strings.Join(hostaddr.Uplinks(d.listens.Addr()), " ")}
-		settled = now == is && now.uplinks != ""
-		if now.uplinks == "" && !d.member.Config().Listen.IsValid() {
-			now.at = d.member.ListenAddress()
-			now.uplinks = strings.Join(hostaddr.Uplinks(now.at.Addr()), " ")
-		}
-		if now == is || now.uplinks == "" {
-			seen = place{}
+		now := d.wantedPlace()
+		settled = now == d.listens && now.uplinks != ""
+		if now == d.listens || now.uplinks == "" {
+			seen = listenPlace{}
 			continue
 		}
 		if now != seen {
 			seen = now
 			continue
 		}
-		d.log.Info("the host's node-to-node address has changed: listening on the new address", "was", is.at, "on", is.uplinks, "is", now.at, "now_on", now.uplinks)
+		d.log.Info("the host's node-to-node address has changed: listening on the new address",
+			"was", d.listens.at, "on", d.listens.uplinks, "is", now.at, "now_on", now.uplinks)
 		d.member.StartAnew()
 		break
 	}
 	return nil
 }
 
-// duplicateTimeout bounds the call that RefuseDuplicate makes to this node's previous address.
-const duplicateTimeout = 2 * time.Second
+// wantedPlace returns where the node should listen now. The node keeps its address while any interface has it, unless
+// the host has gained the address that the setting "advertise" names. An address set with --listen is never replaced.
+func (d *Discovery) wantedPlace() listenPlace {
+	present := placeOf(d.listens.at)
+	if d.member.Config().Listen.IsValid() {
+		return present
+	}
+	preferred := d.member.ListenAddress()
+	isAdvertised := d.member.Config().AdvertiseCandidate() != "" && preferred.Addr() == d.member.Advertised().Addr()
+	if present.uplinks == "" || isAdvertised {
+		return placeOf(preferred)
+	}
+	return present
+}
 
-// RefuseDuplicate returns an error if another machine runs with a copy of this data directory. Call it after the store
-// opens and before Raft runs, so that a cloned machine never votes.
-//
-// A clone looks like a node whose address has changed. After an address change, RefuseDuplicate therefore dials the old
-// address to see whether the original node is still running there.
-func (d *Discovery) RefuseDuplicate(ctx context.Context) error {
-	before, known := d.member.Remembered()
-	now := d.member.Advertised()
-	sameAddress := before.Address == now.String() || before.Address == d.listens.String()
-	hadAddress := known && before.Address != ""
-	if !hadAddress || sameAddress || d.member.Port == nil {
-		return nil
+// Applied must be called on the store's goroutine after each log entry.
+func (d *Discovery) Applied(deltas []ipam.Delta) {
+	for _, delta := range deltas {
+		put, ok := delta.(ipam.NodePut)
+		if ok && put.Node.ID == d.id.ID && put.Node.Address != d.recorded {
+			d.recorded = put.Node.Address
+			chans.Notify(d.recordChanged)
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, duplicateTimeout)
-	defer cancel()
-	// The call succeeds only if the other end presents a certificate with this node's ID.
-	c := d.member.Client(d.id.ID, before.Address)
-	if _, err := c.WhoAmI(ctx); err != nil {
-		d.log.Info("this node's address has changed", "was", before.Address, "is", now)
-		return nil
+}
+
+// restorePause is the minimum time between two corrections by restoreAddress. It bounds the writes of two copies of a
+// node that no other node has detected.
+const restorePause = 5 * time.Second
+
+// restoreAddress publishes this node's address again whenever the replicated state has gained another one, until ctx
+// ends. A copy of this node on another machine registers its own address when it starts.
+func (d *Discovery) restoreAddress(ctx context.Context) error {
+	for chans.Wait(ctx, d.recordChanged) && replica.AwaitCatchUp(ctx, d.member) {
+		recorded := d.member.Node(d.id.ID).Address
+		if recorded == "" || recorded == d.member.Registration().Address {
+			continue
+		}
+		chans.Notify(d.republish)
+		// If the copy answers, the handshake alone makes package duplicates compare the two machines.
+		_ = d.member.Port.Reaches(ctx, d.id.ID, recorded)
+		chans.Sleep(ctx, restorePause)
 	}
-	return fmt.Errorf("another machine runs with this node's identity: %s (%s) answers at %s, and this machine is at %s; start the cloned machine with an empty data directory",
-		d.id.Name, d.id.ID.Short(), before.Address, now)
+	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/ipam"
 )
 
@@ -53,10 +51,10 @@ func (d *Discovery) FindMe(ctx context.Context, c peerapi.Caller, address string
 
 // ConfigurePort creates the prober and connects it to the port that is about to open.
 func (d *Discovery) ConfigurePort(c *peer.Config) {
-	d.listens, d.uplinks = c.Listen, strings.Join(hostaddr.Uplinks(c.Listen.Addr()), " ")
+	d.listens = placeOf(c.Listen)
 	d.setOwnCandidates()
 	d.prober = candidates.NewProber(candidates.ProberConfig{
-		Own: d.listens, Advertise: d.member.Config().AdvertiseCandidate(), Status: d.member.NATStatus(), Logger: d.log,
+		Own: c.Listen, Advertise: d.member.Config().AdvertiseCandidate(), Status: d.member.NATStatus(), Logger: d.log,
 		Servers: d.member.Servers, FindMe: d.findMe, Role: d.raftRole, MayPublish: d.mayPublish, Resolve: candidates.Resolve, Changed: d.statusChanged,
 	})
 	c.OnObserved, c.OnDialled = d.prober.Observed, d.prober.Dialled

@@ -39,6 +39,8 @@ type Identity struct {
 	Registered *string `json:"registered,omitempty"`
 	// Restored: the identity came from a backup, and its name holds against the configured one.
 	Restored bool `json:"restored,omitempty"`
+	// Duplicate is set while this machine is fenced; see ErrDuplicate.
+	Duplicate *Duplicate `json:"duplicate,omitempty"`
 }
 
 // RegisteredMachine returns the machine id with which the node presents itself to the cluster.
@@ -109,10 +111,13 @@ func readIdentity(dir string) (id Identity, known bool, err error) {
 	if known, err = id.known(dir); err != nil || !known {
 		return id, false, err
 	}
+	if id.Duplicate != nil {
+		return id, true, id.duplicateError()
+	}
 	machine, err := machineHash()
 	if err == nil && id.Machine != "" && machine != "" && id.Machine != machine {
 		err = fmt.Errorf("%w: %s was created for node %s (%s); on a cloned machine: %s; if this is the original machine and only its /etc/machine-id has changed: %s",
-			ErrForeignMachine, dir, id.Name, id.ID.Short(), resetCommand, hint.AsRoot("stellar agent same-machine"))
+			ErrForeignMachine, dir, id.Name, id.ID.Short(), resetCommand, sameMachineCommand)
 	}
 	return id, true, err
 }
@@ -131,12 +136,13 @@ func parseIdentity(dir string) (id Identity, err error) {
 }
 
 // BindToMachine has the directory's identity go on under the machine-id that this
-// machine has now. The caller holds the directory's lock.
+// machine has now, and lifts the fence of a duplicate. The caller holds the directory's lock.
 func BindToMachine(dir string) (Identity, error) {
 	id, err := parseIdentity(dir)
 	if err != nil {
 		return id, err
 	}
+	id.Duplicate = nil
 	registered := id.RegisteredMachine()
 	if id.Machine, err = machineHash(); err != nil {
 		return id, err

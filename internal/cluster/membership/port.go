@@ -35,7 +35,7 @@ func (n *Member) openPort(ctx context.Context) (err error) {
 	}
 	n.ResolveAdvertised(ctx)
 	cfg := peer.Config{
-		Listen: listen, Listener: l, Advertise: n.LocalAddress(), TLS: n.TLS, Logger: n.log,
+		Listen: listen, Listener: l, Advertise: n.LocalAddress(), TLS: n.TLS, Logger: n.log, Start: n.start,
 		Generation: n.Greeting, Admit: n.Admit, OnRequest: n.recordRequest, Candidates: n.Book, Route: n.route,
 	}
 	n.Hooks.ConfigurePort(&cfg)

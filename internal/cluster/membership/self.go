@@ -28,6 +28,7 @@ import (
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -102,9 +103,10 @@ type Self struct {
 	Initialized chan struct{}    // closed when the data directory has a cluster
 	Restart     chan struct{}    // signalled when the node must be loaded again
 
-	opts Options
-	log  *slog.Logger
-	id   Identity
+	opts  Options
+	log   *slog.Logger
+	id    Identity
+	start peer.Start
 
 	fence     fenceState
 	contact   *contact
@@ -130,7 +132,7 @@ func Load(o Options) (*Self, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Self{opts: o, log: o.Logger, id: id, Initialized: make(chan struct{}), Restart: make(chan struct{}, 1)}
+	n := &Self{opts: o, log: o.Logger, id: id, start: peer.NewStart(), Initialized: make(chan struct{}), Restart: make(chan struct{}, 1)}
 	n.contact = openContact(n.Path(ContactFile), o.Config.Cluster.ContactLimit.Duration, clocks, n.log)
 	if n.Book, err = candidates.OpenBook(n.Path(candidatesFile)); err != nil {
 		n.log.Warn("continuing with the addresses in the replicated state", "err", err)
@@ -167,6 +169,9 @@ func Look(c config.Config) (*Self, error) {
 
 // Identity returns this node's identity.
 func (n *Self) Identity() Identity { return n.id }
+
+// Start returns this start of the node. Each call of Load makes a new one.
+func (n *Self) Start() peer.Start { return n.start }
 
 // Config is the agent's configuration. It must not be changed.
 func (n *Self) Config() *config.Config { return &n.opts.Config }

@@ -58,7 +58,8 @@ func (p *Port) welcome(raw net.Conn) (*conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("greeting: %w", err)
 	}
-	peer := Peer{Protocol: Protocol(t.ConnectionState().NegotiatedProtocol), Generation: hello.generation, Inbound: true}
+	said := parseAddresses(hello.reason)
+	peer := Peer{Protocol: Protocol(t.ConnectionState().NegotiatedProtocol), Generation: hello.generation, Start: said.start, Inbound: true}
 	c, err := p.judge(t, raw, &peer)
 	if errors.Is(err, ErrTooMany) {
 		turn.end()
@@ -68,7 +69,6 @@ func (p *Port) welcome(raw net.Conn) (*conn, error) {
 	if err != nil {
 		answer.reason = err.Error()
 	} else if peer.Protocol != Join {
-		said := parseAddresses(hello.reason)
 		c.onward, answer.reason = said.target, p.ownAddresses(raw).encode()
 		p.learn(c, said)
 		p.probeStale(c)

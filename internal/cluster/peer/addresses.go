@@ -28,6 +28,11 @@ type addresses struct {
 	// peer tells the recipient of the greeting how its own address appears from the other end of the connection.
 	peer   netip.AddrPort
 	target ipam.NodeID // the destination of a Relay connection, or "" for the server itself
+
+	start Start // the sender's
+	// copyOf and copyAt report a copy of the recipient: they are the recipient's start value and the copy's addresses.
+	copyOf string
+	copyAt []string
 }
 
 func (a addresses) encode() string {
@@ -38,8 +43,14 @@ func (a addresses) encode() string {
 	if a.peer.IsValid() {
 		v.Set("peer", a.peer.String())
 	}
+	// The remaining keys sort first, so they survive if a long greeting is truncated.
+	if !a.start.Value.IsZero() {
+		v.Set("agent", a.start.encode())
+	}
+	if len(a.copyAt) > 0 {
+		v["copy-of"], v["copy-at"] = []string{a.copyOf}, a.copyAt
+	}
 	if a.target != "" {
-		// This key sorts first, so it survives if a long greeting is truncated.
 		v.Set("node", string(a.target))
 	}
 	return v.Encode()
@@ -48,7 +59,7 @@ func (a addresses) encode() string {
 // parseAddresses decodes the addresses in a greeting, and ignores invalid values.
 func parseAddresses(text string) addresses {
 	v, _ := url.ParseQuery(text)
-	a := addresses{own: v["own"], target: ipam.NodeID(v.Get("node"))}
+	a := addresses{own: v["own"], target: ipam.NodeID(v.Get("node")), start: parseStart(v.Get("agent")), copyOf: v.Get("copy-of"), copyAt: v["copy-at"]}
 	if port, err := strconv.ParseUint(v.Get("port"), 10, 16); err == nil {
 		a.port = uint16(port)
 	}
@@ -58,7 +69,7 @@ func parseAddresses(text string) addresses {
 
 // ownAddresses returns the addresses that this node sends in its greeting on the connection.
 func (p *Port) ownAddresses(raw net.Conn) addresses {
-	a := addresses{own: p.cfg.Own(), peer: remoteAddr(raw)}
+	a := addresses{own: p.cfg.Own(), peer: remoteAddr(raw), start: p.cfg.Start}
 	for _, c := range a.own {
 		if at, err := netip.ParseAddrPort(c); err == nil && a.port == 0 {
 			a.port = at.Port()
@@ -67,8 +78,9 @@ func (p *Port) ownAddresses(raw net.Conn) addresses {
 	return a
 }
 
-// learn records the addresses from an admitted peer's greeting.
+// learn records the addresses from an admitted peer's greeting, and reports the sighting.
 func (p *Port) learn(c *conn, said addresses) {
+	p.cfg.OnSighting(p.sightingOf(c, said))
 	id := c.peer.Node
 	if p.cfg.Candidates == nil || p.isSelf(id) {
 		return

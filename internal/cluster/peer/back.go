@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -93,24 +94,26 @@ func (b *back) cancelOnOffer(ctx context.Context, id ipam.NodeID) (_ context.Con
 	}
 }
 
-// take removes and returns the node's newest open connection, or nil if there is none.
-func (b *back) take(id ipam.NodeID) *conn {
+// take removes and returns the newest of the node's open connections that is wanted, or nil if there is none.
+func (b *back) take(id ipam.NodeID, wanted func(*conn) bool) *conn {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for {
-		list := b.conns[id]
-		if len(list) == 0 {
-			delete(b.conns, id)
-			return nil
+	for i := len(b.conns[id]) - 1; i >= 0; i-- {
+		c := b.conns[id][i]
+		if !wanted(c) {
+			continue
 		}
-		c := list[len(list)-1]
-		b.conns[id] = list[:len(list)-1]
+		b.conns[id] = slices.Delete(b.conns[id], i, i+1)
 		if !c.killed.Load() && c.open() {
 			b.due[id] = time.Now()
 			return c
 		}
 		go c.kill()
 	}
+	if len(b.conns[id]) == 0 {
+		delete(b.conns, id)
+	}
+	return nil
 }
 
 // offers reports whether a node has an unused connection here, or is about to offer one.
@@ -123,7 +126,7 @@ func (b *back) offers(id ipam.NodeID) bool {
 // await is like take, but waits if the node is about to offer a connection. It returns nil if no connection arrives.
 func (b *back) await(ctx context.Context, id ipam.NodeID) *conn {
 	for b.offers(id) {
-		if c := b.take(id); c != nil {
+		if c := b.take(id, func(*conn) bool { return true }); c != nil {
 			return c
 		}
 		if !chans.Sleep(ctx, refillPoll) {

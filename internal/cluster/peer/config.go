@@ -33,6 +33,7 @@ const (
 type Peer struct {
 	pki.Identity
 	Generation uint64 // of the cluster, as the other side knows it
+	Start      Start  // of the other side's agent
 	Protocol   Protocol
 	Inbound    bool // it called us
 }
@@ -44,6 +45,7 @@ type Config struct {
 	Advertise netip.AddrPort // at which other nodes reach this one; zero: the one listened on
 	TLS       *pki.Store
 	Logger    *slog.Logger // nil: discard
+	Start     Start        // of this agent; it goes into every greeting
 
 	// Generation returns a number for the cluster's generation as this node knows it,
 	// which Admit understands; it goes
@@ -73,6 +75,8 @@ type Config struct {
 	OnObserved func(server ipam.NodeID, addr netip.Addr)
 	// OnDialled is told at which address a member has reached this node.
 	OnDialled func(netip.AddrPort)
+	// OnSighting is told of each admitted handshake with a member.
+	OnSighting func(Sighting)
 	// Resolve looks up a candidate that is a name.
 	Resolve func(ctx context.Context, candidate string) ([]netip.AddrPort, error)
 
@@ -104,6 +108,7 @@ func DefaultConfig() Config {
 		Own:              func() []string { return nil },
 		OnObserved:       func(ipam.NodeID, netip.Addr) {},
 		OnDialled:        func(netip.AddrPort) {},
+		OnSighting:       func(Sighting) {},
 		Resolve:          candidates.Resolve,
 		HandshakeTimeout: 5 * time.Second,
 		MaxPending:       256,

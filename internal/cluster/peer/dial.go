@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -24,6 +25,9 @@ type target struct {
 	node      ipam.NodeID
 	anyMember bool        // if node is empty, accept members that are not servers
 	onward    ipam.NodeID // the final destination of a Relay connection
+
+	start     StartValue       // if not zero, only this start of the node may answer
+	olderCopy []netip.AddrPort // reported to that start; see Port.ReportCopy
 }
 
 // dial connects to the node whose ID is expect. It tries these paths:
@@ -172,11 +176,16 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, e
 	})
 	cfg.GetClientCertificate = p.cfg.TLS.GetClientCertificate
 	own := p.ownAddresses(raw)
-	own.target = to.onward
+	own.target, own.copyOf = to.onward, to.start.String()
+	for _, at := range to.olderCopy {
+		own.copyAt = append(own.copyAt, at.String())
+	}
 	t, answer, err := connectOn(ctx, raw, cfg, greeting{generation: p.cfg.Generation(), reason: own.encode()}, &peer)
 	if err != nil {
 		return nil, err
 	}
+	said := parseAddresses(answer.reason)
+	peer.Start = said.start
 	c := newConn(t, raw, peer, p.registry)
 	if _, err := p.registry.add(c); err != nil {
 		_ = raw.Close()
@@ -187,7 +196,11 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, e
 		c.kill()
 		return nil, fmt.Errorf("node %s is %w: %w", peer.Identity, errNotAdmitted, err)
 	}
-	p.learn(c, parseAddresses(answer.reason))
+	p.learn(c, said)
+	if !to.start.IsZero() && to.start != peer.Start.Value {
+		_ = c.Close()
+		return nil, errOtherStart
+	}
 	p.probeStale(c)
 	p.renewOffers(c)
 	return c, nil

@@ -16,7 +16,8 @@
 // else for a client that it has not verified.
 //
 // An accepted greeting also carries its sender's addresses. A dial to a node tries all its
-// candidates (package candidates), and trusts only the certificate.
+// candidates (package candidates), and trusts only the certificate. The greeting's start value
+// tells two copies of one node apart (see Sighting).
 //
 // The problems that this answers: a stranger who opens connections and says
 // nothing (bounded and evicted, oldest first, so that honest ones get through);

@@ -263,7 +263,7 @@ func TestDialAsksAdmit(t *testing.T) {
 	if _, err := p.Raft().Dial(removed.Addr().String(), 0); !errors.Is(err, ipam.ErrNodeRemoved) || errors.Is(err, ErrRefused) {
 		t.Errorf("raft: %v", err)
 	}
-	if got, want := <-asked, (Peer{member(1), 3, Raft, false}); got != want {
+	if got, want := <-asked, (Peer{Identity: member(1), Generation: 3, Protocol: Raft, Inbound: false}); got != want {
 		t.Errorf("asked about %+v", got)
 	}
 	if _, err := get(p.HTTPClient(""), removed.Addr().String()); !errors.Is(err, ipam.ErrNodeRemoved) {

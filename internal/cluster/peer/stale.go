@@ -50,6 +50,9 @@ func (c *conn) probe() {
 // open asks the kernel whether the connection is still established. No goroutine reads from an idle connection, so its
 // end would otherwise go unnoticed.
 func (c *conn) open() bool {
+	if outer, ok := c.raw.(stream); ok {
+		return !outer.killed.Load() && outer.open()
+	}
 	t, ok := c.raw.(*net.TCPConn)
 	if !ok {
 		return true
