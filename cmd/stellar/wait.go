@@ -42,7 +42,8 @@ func (a *app) waitReadyCommand() *cobra.Command {
 			}
 			return attachesNow(cl)
 		})
-	cmd.Long = "A drained node attaches no new containers, so the command waits for the end of the drain."
+	cmd.Long = "Waits until this node can attach new containers. A drained node cannot, so the command\n" +
+		"waits for the end of a drain. `stellar status --wait` does not."
 	cmd.Example = "  stellar wait ready --timeout 2m"
 	cmd.Flags().BoolVar(&ignoreContainerd, "ignore-containerd", false, "do not wait for a containerd that is not running")
 	return cmd

@@ -23,7 +23,7 @@ type Duplicate struct {
 // duplicateError explains the fence. Nothing shows which machine is the clone, so the message leaves that open.
 func (id Identity) duplicateError() error {
 	return fmt.Errorf("%w: node %s (%s) has run at %s and, on this machine, at %s; this machine is fenced, because its agent started later; "+
-		"to make this machine a new node: %s; to keep it as %s, first switch the other machine off for good, then: %s",
+		"to make this machine a new node: %s; to keep it as %s, first switch the other machine off permanently, then: %s",
 		ErrDuplicate, id.Name, id.ID.Short(), id.Duplicate.There, id.Duplicate.Here, resetCommand, id.Name, sameMachineCommand)
 }
 
