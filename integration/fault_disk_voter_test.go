@@ -66,7 +66,15 @@ func testFullVoter(t *testing.T, votersBuild string) {
 	wantFinding(b, "quorum", "on node c: stellar check")
 	wantFinding(full, "disk-full", "")
 
+	demoter := current[len(current)-1] // the node with the full disk, unless it runs the release
+	demoter.changesVotes(a, "2 voters; the cluster tolerates no failure", "ab", "raft", "demote", full.name)
+	a.refuses(7, "does not store new entries", "raft", "promote", full.name)
+
 	free()
+	a.eventually("the promotion succeeds", func() error {
+		_, err := a.run("raft", "promote", full.name)
+		return err
+	})
 	for _, n := range nodes {
 		n.awaitStatus("quorum OK 3 voters; the cluster tolerates 1 failure")
 	}

@@ -116,7 +116,7 @@ func (n *Parts) refuseWorker() error {
 // currentQuorum brings this node's replica up to date, and returns the leader's view. It waits for an election.
 func (n *Parts) currentQuorum(ctx context.Context) (q membership.Quorum, err error) {
 	err = raftstore.Retry(ctx, func(ctx context.Context) error {
-		if err := n.Store.LinearizableRead(ctx); err != nil {
+		if err := n.catchUp(ctx); err != nil {
 			return err
 		}
 		var known bool
@@ -130,6 +130,15 @@ func (n *Parts) currentQuorum(ctx context.Context) (q membership.Quorum, err err
 		return q, n.NotLeading("")
 	}
 	return q, membership.Outcome(err)
+}
+
+// catchUp brings this node's replica up to date. A node whose log refuses writes applies no entry, so it makes do with
+// the state that it fetches periodically. An operator can then still demote or remove that node from the node itself.
+func (n *Parts) catchUp(ctx context.Context) error {
+	if n.Store.QuickStats().DiskError != nil {
+		return nil
+	}
+	return n.Store.LinearizableRead(ctx)
 }
 
 // storeDecision replicates an operator's decision. While a member is too old to read it, storeDecision stores nothing,
