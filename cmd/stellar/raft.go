@@ -66,7 +66,8 @@ func (a *app) raftPeersCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "peers", Short: "List the Raft members", Args: cobra.NoArgs,
 		Long: "Asks the leader and each member, and works without a leader too. STATE is leader, follower,\n" +
-			"candidate, silent (does not answer) or regressed (lost entries that it had acknowledged).\n\n" +
+			"candidate, silent (does not answer), stalled (answers, but stores no new entries, as with a\n" +
+			"full disk) or regressed (lost entries that it had acknowledged).\n\n" +
 			"LAST-CONTACT is the time since the member and a leader last heard each other. Without a\n" +
 			"leader, TRAILS-LEADER-BY counts from the longest log among the members that answer.",
 	}
@@ -102,7 +103,7 @@ func (a *app) raftStatsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "stats", Short: "Show this node's Raft statistics", Args: cobra.NoArgs,
 		Long: "Works without a leader. Tolerates is how many more voters may fail now; it counts only the\n" +
-			"voters that answer the leader.\n\n" +
+			"voters that answer the leader and store its entries.\n\n" +
 			"A Raft member also shows its number of followers, how many entries the slowest follower\n" +
 			"lags, and how many snapshots it has sent since it started.\n\n" +
 			"A follower (`stellar cluster join --follow`) is not a Raft member. It shows its server,\n" +
