@@ -86,7 +86,7 @@ func (in *inspector) requestsFor(c *events.Container) (list requestList) {
 //     would otherwise have used eth0. A name that the user chose does not count.
 func (in *inspector) initContainer(c *events.Container) {
 	in.c.initial = initialState{copies: labels.Copies(c)}
-	in.c.ownNetwork, in.c.foreignIfnames, in.c.mounted = false, nil, mountKey{}
+	in.c.ownNetwork, in.c.foreignIfnames, in.c.mounted, in.c.taskHostname = false, nil, mountKey{}, taskHostname{}
 	for _, r := range in.c.shared.records {
 		o := r.owner
 		ofThisRun := o.Created == c.Created.UnixNano()
@@ -110,7 +110,8 @@ func (in *inspector) initContainer(c *events.Container) {
 func (in *inspector) update(c *events.Container, seen time.Time) {
 	found, list := in.evaluate(c)
 	in.notePID(c, seen)
-	in.c.hostname, in.c.choice = c.Hostname, chosen(c)
+	in.notePause(c.Task)
+	in.c.hostname, in.c.newUTS, in.c.choice = c.Hostname, c.NewUTS, chosen(c)
 	in.c.choice.Stray = in.hideIfStray(c, list)
 	in.c.identity = labels.Identity(c, labels.Trust{Prior: in.c.initial.prior})
 	in.c.restart.inspected(c)

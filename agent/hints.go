@@ -203,7 +203,8 @@ func (a *Agent) settleLocked() {
 func (c *container) matches(now *events.Container) bool {
 	unsettled := slices.ContainsFunc(c.current(), func(r *record) bool { return r.shared.unsettled })
 	sameRecord := c.shared.created.Equal(now.Created) && c.recordLabelsMatch(now.Labels)
-	return !unsettled && sameRecord && c.shared.taskPID == livePID(now.Task)
+	sameTask := c.shared.taskPID == livePID(now.Task) && c.shared.paused == isPaused(now.Task)
+	return !unsettled && sameRecord && sameTask
 }
 
 // livePID is the init process of a task that has one, else 0.

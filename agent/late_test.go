@@ -18,6 +18,8 @@ func (f slowNames) Mount(context.Context, Named) (ResolvConf, error) {
 	return ResolvConf{State: ResolvConfStellar}, f.mount()
 }
 
+func (slowNames) Hostname(Process, string) (string, error) { return "", nil }
+
 // fixedHold is a Hold whose releases all report the same.
 type fixedHold struct{ held bool }
 

@@ -49,8 +49,8 @@ func (m *mounter) mountCurrent(ctx context.Context, rec *record) (done bool) {
 	return true
 }
 
-// mountFor mounts Stellar's resolv.conf and hosts in the container that runs proc. owner and addr identify the endpoint
-// that the container uses.
+// mountFor mounts Stellar's resolv.conf and hosts in the container that runs proc, and gives it a host name if it has
+// none. owner and addr identify the endpoint that the container uses.
 //
 // It returns false if it is too early to mount, because the runtime has not yet switched proc to the container's root
 // file system. In that case the caller must not let the container's program start.
@@ -58,6 +58,7 @@ func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner
 	if m.agent.cfg.NameFiles == nil || m.c.isAttachment() || rec.config == nil {
 		return true
 	}
+	hostname := m.nameTask(rec, proc, owner)
 	if rec.config.OwnDNS {
 		if m.c.mounted.pid != proc.PID() { // If the label was added after the mount, the files stay mounted.
 			m.noteFiles(nil, ResolvConf{State: ResolvConfOwn, Reason: "the container has the label " + labels.DNS + "=false"})
@@ -65,7 +66,11 @@ func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner
 		return true
 	}
 	n := Named{Key: m.c.Key, Network: rec.config.Network, Addr: addr, Names: m.c.ownNames(rec), DockerLinks: m.c.attachedDockerLinks(), choice: m.c.choice}
-	n.InheritsHostname = m.c.hostname == "" && n.Docker == nil
+	n.FullHostname = rec.config.FullHostname
+	hostname.addTo(&n)
+	if len(rec.config.Resolvers) > 0 && n.Docker == nil {
+		n.OwnResolver = false // Stellar's DNS server forwards to these resolvers, which replace those of nerdctl.toml.
+	}
 	if m.c.choice.networkOf != "" {
 		if files := m.sharedFiles(); files != nil {
 			return m.mount(ctx, proc, files.Named)

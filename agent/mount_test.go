@@ -20,6 +20,8 @@ type slowFiles struct {
 	complete  map[int]bool // by PID: the last mount has succeeded
 }
 
+func (*slowFiles) Hostname(Process, string) (string, error) { return "", nil }
+
 func (*slowFiles) Withdraw(context.Context, Named, bool) error { return nil }
 
 func (f *slowFiles) Mount(_ context.Context, n Named) (ResolvConf, error) {

@@ -22,6 +22,9 @@ type NameFiles interface {
 	//
 	// Only the fields PID, Exited, Sidecar, Docker and Key of n are set. Key is not set for a sidecar.
 	Withdraw(ctx context.Context, n Named, unmount bool) error
+	// Hostname returns the host name of a process. If wanted is not empty, it first sets that name, unless the process
+	// has started its program. It does not block.
+	Hostname(proc Process, wanted string) (string, error)
 }
 
 // Named is a process that has its endpoint, and what decides about its files.
@@ -38,8 +41,9 @@ type Named struct {
 	DockerLinks               []DockerLink
 	// Sidecar is true if the process belongs to another container that shares the network namespace of Key.
 	Sidecar bool
-	// InheritsHostname is true if the container has no host name of its own, and so has the machine's.
-	InheritsHostname bool
+	// FullHostname is the name that `hostname -f` must begin with, and that may have the user's domain. If it is empty,
+	// the first of Names takes its place.
+	FullHostname string
 	choice
 }
 

@@ -94,6 +94,8 @@ func (f *fakeFiles) Mount(_ context.Context, n Named) (ResolvConf, error) {
 	return ResolvConf{State: ResolvConfStellar}, nil
 }
 
+func (*fakeFiles) Hostname(Process, string) (string, error) { return "", nil }
+
 func (*fakeFiles) Withdraw(context.Context, Named, bool) error { return nil }
 
 func (f *fakeFiles) has(pid int) bool {

@@ -72,7 +72,9 @@ type container struct {
 	deleted        bool      // its delete event was seen since it was last seen present
 	reinspecting   bool      // the last pass ended in errInspectAgain
 	hostname       string    // the spec's
-	identity       string    // see labels.Identity
+	newUTS         bool      // the spec gives each task a UTS namespace of its own
+	taskHostname   taskHostname
+	identity       string // see labels.Identity
 	restart        restartState
 	dockerLinks    []DockerLink    // its networks that are Stellar's through Docker, without addresses
 	choice         choice          // about resolv.conf and hosts
@@ -96,6 +98,7 @@ type containerShared struct {
 	networkOf  string // choice.networkOf, for other containers' passes
 	name       string // what nerdctl or Docker calls the container
 	taskPID    int
+	paused     bool                   // its task is paused
 	restarting bool                   // a goroutine restarts the sidecar; it writes this and restartErr
 	restartErr error                  // of the last restart of a sidecar that should run
 	byAgent    bool                   // the agent restarts this sidecar

@@ -293,6 +293,9 @@ func (rep *reporter) leaseNames(rec *record) ipam.LeaseNames {
 		out.Primary = own[0]
 	}
 	out.Secondary = strings.Join(slices.DeleteFunc(slices.Clone(own[1:]), func(name string) bool { return name == id }), ",")
+	if slices.Contains(own[1:], w.ReverseName) {
+		out.Hostname = w.ReverseName
+	}
 	if rec.shared.request != nil && rec.shared.request.Source == SourceCNI && !rep.c.isAttachment() && labels.ValidName(rec.shared.request.Network) {
 		out.CNINetwork = rec.shared.request.Network
 	}

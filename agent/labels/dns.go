@@ -12,11 +12,16 @@ func (w *Wish) setDNS(value string) *RejectError {
 		return nil
 	}
 	for item := range strings.SplitSeq(value, ",") {
-		a, err := netip.ParseAddr(strings.TrimSpace(item))
-		if err != nil || a.Zone() != "" || a.IsMulticast() {
+		a, ok := parseResolver(item)
+		if !ok {
 			return Reject("label", "%s=%q is not true, false or a list of name server addresses", DNS, Printable(value))
 		}
-		w.Resolvers = append(w.Resolvers, a.Unmap())
+		w.Resolvers = append(w.Resolvers, a)
 	}
 	return nil
+}
+
+func parseResolver(text string) (_ netip.Addr, ok bool) {
+	a, err := netip.ParseAddr(strings.TrimSpace(text))
+	return a.Unmap(), err == nil && a.Zone() == "" && !a.IsMulticast()
 }

@@ -85,6 +85,11 @@ type Wish struct {
 	Names   []string
 	Project string // its compose project
 	Links   []Link
+	// FullHostname is the host name that the user chose, with the domain if the user chose one. It is empty for an
+	// engine's default, which is the short ID or the service's name.
+	FullHostname string
+	// ReverseName is the one of Names that reverse lookups answer in place of the first, or empty.
+	ReverseName string
 	// Resolvers answer its queries for outside names, in place of the host's.
 	Resolvers []netip.Addr
 

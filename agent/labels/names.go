@@ -58,6 +58,11 @@ func (w *Wish) addNames(c *events.Container, t Trust) {
 	}
 	w.addHostname(c.ID, hostname, OfUser(c, t, nerdctlstate.Domainname))
 	w.addCompose(OfUser(c, t, composeService), OfUser(c, t, composeProject))
+	// Peers must get the name that the container announces, unless stellar.io/hostname sets another one. A dotted host
+	// name does not count, because public DNS may answer the peer's forward lookup.
+	if w.Hostname == "" && !strings.Contains(w.FullHostname, ".") {
+		w.ReverseName = w.FullHostname
+	}
 }
 
 // addDockerNames adds the host name and the compose names of a Docker container.
@@ -79,13 +84,20 @@ func (w *Wish) addHostname(id, hostname, domain string) {
 	}
 	w.addName(hostname)
 	if domain != "" {
-		w.addName(hostname + "." + domain)
+		hostname += "." + domain
+		w.addName(hostname)
+	}
+	if ValidName(hostname) {
+		w.FullHostname = hostname
 	}
 }
 
 func (w *Wish) addCompose(service, project string) {
 	if w.Service == "" && ValidName(service) {
 		w.Service = service
+	}
+	if strings.EqualFold(w.FullHostname, service) || strings.EqualFold(w.FullHostname, w.Service) {
+		w.FullHostname = "" // All replicas share the service's name.
 	}
 	if composeName.MatchString(project) {
 		w.Project = project

@@ -1,6 +1,7 @@
 package labels
 
 import (
+	"encoding/json"
 	"net/netip"
 
 	"stellar.io/stellar/events"
@@ -15,8 +16,8 @@ func Name(c *events.Container, t Trust) string {
 	return OfUser(c, t, nerdctlstate.Name)
 }
 
-// addNerdctl fills in w.IP, w.MAC and w.Hostname from the labels in which nerdctl records its flags. It applies only to
-// a container that was created with --network none. A field that is already set keeps its value.
+// addNerdctl fills in w.IP, w.MAC, w.Hostname and w.Resolvers from the labels in which nerdctl records its flags. It
+// applies only to a container that was created with --network none. A field that is already set keeps its value.
 //
 // Labels inherited from the image are ignored, as are malformed values and all annotations.
 func (w *Wish) addNerdctl(c *events.Container, t Trust) {
@@ -30,9 +31,27 @@ func (w *Wish) addNerdctl(c *events.Container, t Trust) {
 	if mac, err := parseMAC(users(nerdctlstate.MAC)); err == nil && w.MAC == nil {
 		w.MAC = mac
 	}
+	// A compose service must resolve the other services, even if nerdctl.toml gives all containers other name servers.
+	if w.Project != "" && len(w.Resolvers) == 0 {
+		w.Resolvers = parseNerdctlServers(users(nerdctlstate.DNS))
+	}
 	for _, key := range []string{nerdctlstate.Name, nerdctlstate.Hostname} {
 		if name := users(key); w.Hostname == "" && ValidName(name) {
 			w.Hostname = name
 		}
 	}
+}
+
+// parseNerdctlServers returns the valid name servers in the value of the label nerdctlstate.DNS.
+func parseNerdctlServers(value string) (servers []netip.Addr) {
+	var settings struct{ DNSServers []string }
+	if json.Unmarshal([]byte(value), &settings) != nil {
+		return nil
+	}
+	for _, text := range settings.DNSServers {
+		if a, ok := parseResolver(text); ok {
+			servers = append(servers, a)
+		}
+	}
+	return servers
 }

@@ -4,18 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/agent"
-	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/linux/resolvconf"
+	"stellar.io/stellar/internal/linux/uts"
 	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -35,15 +34,25 @@ func hostDomains() []string {
 	return conf.Domains
 }
 
-// withMachineNames appends the machine's host name to a container's names. It reads /etc/hostname too, because under
-// systemd's ProtectHostname the agent keeps the name that the machine had when the agent started.
-func withMachineNames(names []string) []string {
-	atStart, _ := os.Hostname()                   // After an error the name is empty.
-	configured, _ := os.ReadFile("/etc/hostname") // The file is optional.
-	for _, name := range []string{atStart, strings.TrimSpace(string(configured))} {
-		if labels.ValidName(name) && name != "localhost" && !slices.Contains(names, name) {
+// hostsNames returns the names for a container's own line of /etc/hosts. The first is what `hostname -f` prints. domain
+// is the domain of the container's first network.
+func hostsNames(n agent.Named, domain string) (names []string) {
+	add := func(name string) {
+		if !slices.Contains(names, name) {
 			names = append(names, name)
 		}
+	}
+	switch {
+	case strings.Contains(n.FullHostname, "."):
+		add(n.FullHostname)
+	case n.FullHostname != "" && domain != "":
+		add(n.FullHostname + "." + domain)
+	}
+	if domain != "" && len(n.Names) > 0 {
+		add(n.Names[0] + "." + domain)
+	}
+	for _, name := range n.Names {
+		add(name)
 	}
 	return names
 }
@@ -83,13 +92,7 @@ func (f nameFiles) Mount(ctx context.Context, n agent.Named) (agent.ResolvConf, 
 	if len(c.Search) > 0 {
 		c.Domain, c.Search = c.Search[0], c.Search[1:]
 	}
-	if c.Domain != "" && len(n.Names) > 0 {
-		c.Names = append(c.Names, n.Names[0]+"."+c.Domain)
-	}
-	c.Names = append(c.Names, n.Names...)
-	if n.InheritsHostname {
-		c.Names = withMachineNames(c.Names)
-	}
+	c.Names = hostsNames(n, c.Domain)
 	c.Search = append(slices.Clone(c.Search), n.Search...)
 	if !n.NoHostSearch {
 		c.HostSearch = hostSearch()
@@ -120,6 +123,11 @@ func (f nameFiles) Mount(ctx context.Context, n agent.Named) (agent.ResolvConf, 
 		return agent.ResolvConf{}, err
 	}
 	return describeOutcome(n, outcome, err), err
+}
+
+// Hostname implements agent.NameFiles.
+func (nameFiles) Hostname(proc agent.Process, wanted string) (string, error) {
+	return uts.Hostname(proc, wanted)
 }
 
 // Withdraw implements agent.NameFiles.

@@ -78,6 +78,7 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint,
 		index[l.Owner] = i
 		out = append(out, feeder.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
 	}
+	paused := p.Agent.Paused()
 	p.Agent.EndpointsWith(func(e *agent.Endpoint) bool {
 		i, ok := index[e.Owner]
 		if ok {
@@ -87,13 +88,7 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint,
 		if ok && e.NamesKnown {
 			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, publishedNames(e), e.Service, e.Ready
 			out[i].Position, out[i].ProbePath = e.Position, e.ReadyPath
-			switch {
-			case e.Service == "" || e.Ready != 0 || dockerstate.PlainNamespace(e.Key.Namespace) != dockerstate.Namespace:
-			case p.DockerHealth.Paused(e.Key.ID):
-				out[i].Health = dockerstate.Unhealthy
-			case e.HealthCheck:
-				out[i].Health = p.DockerHealth.Health(e.Key.ID, e.Created)
-			}
+			out[i].Health = p.healthOf(e, paused[e.Key])
 			for _, a := range e.Resolvers {
 				out[i].Resolvers += a.String() + ","
 			}
@@ -104,6 +99,23 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint,
 		return false
 	})
 	return subnets, out, changed
+}
+
+// healthOf returns feeder.Endpoint.Health. isPaused is true if containerd has paused the container.
+func (p *parts) healthOf(e *agent.Endpoint, isPaused bool) dockerstate.Health {
+	switch {
+	case e.Service == "":
+		return dockerstate.Healthy
+	case isPaused:
+		return dockerstate.Unhealthy
+	case e.Ready != 0 || dockerstate.PlainNamespace(e.Key.Namespace) != dockerstate.Namespace:
+		return dockerstate.Healthy
+	case p.DockerHealth.Paused(e.Key.ID):
+		return dockerstate.Unhealthy
+	case e.HealthCheck:
+		return p.DockerHealth.Health(e.Key.ID, e.Created)
+	}
+	return dockerstate.Healthy
 }
 
 // publishedNames returns an endpoint's names as the replicated state is to have them.
