@@ -238,6 +238,9 @@ func (d directory) find(s string) (place, error) {
 		called = append(called, d.calledElsewhere(want)...)
 	}
 	found := byContainer(exact)
+	if slices.ContainsFunc(found, d.inAskersNamespace) {
+		found = filter(found, d.inAskersNamespace)
+	}
 	clients := slices.DeleteFunc(slices.Clone(d.clients), func(c place) bool { return c.name != s && c.name != routes.ClientPeer(s) })
 	for _, next := range [][]place{nodes, d.seenByAsker(called), d.seenByAsker(hosts), clients, byContainer(begins)} {
 		if len(found) == 0 {
@@ -254,7 +257,7 @@ func (d directory) find(s string) (place, error) {
 }
 
 // seenByAsker is byContainer, but keeps only the containers that share a network with the asker, and
-// of those only its project's, as far as there are any. In a connected network, the asker's machine comes first.
+// of those only its project's and its namespace's, as far as there are any. In a connected network, the asker's machine comes first.
 // Among the rest, d.preferred comes first.
 func (d directory) seenByAsker(all []place) []place {
 	shares := func(p place) bool {
@@ -265,12 +268,18 @@ func (d directory) seenByAsker(all []place) []place {
 	isLocal := func(p place) bool { return p.node == d.asker.node && d.asker.mayBeConnected() }
 	isPreferred := func(p place) bool { return p.node == d.preferred }
 	found := byContainer(all)
-	for _, keep := range []func(place) bool{shares, related, isLocal, isPreferred} {
+	for _, keep := range []func(place) bool{shares, related, d.inAskersNamespace, isLocal, isPreferred} {
 		if slices.ContainsFunc(found, keep) {
 			found = slices.DeleteFunc(found, func(p place) bool { return !keep(p) })
 		}
 	}
 	return found
+}
+
+// inAskersNamespace reports whether the asker is a container, and p is one of the same containerd namespace.
+func (d directory) inAskersNamespace(p place) bool {
+	namespaceOf := func(p place) string { return zone.NamespaceOf(p.ref.Namespace + "/" + p.ref.Container) }
+	return d.asker.ref.Container != "" && namespaceOf(p) == namespaceOf(d.asker)
 }
 
 // calledElsewhere returns the endpoints of other nodes that nerdctl knows by a name.

@@ -126,3 +126,20 @@ func TestMisspelledNameGetsOneHint(t *testing.T) {
 		t.Errorf("got %v%s", err, membership.HintOf(err))
 	}
 }
+
+func TestTargetInSourcesNamespace(t *testing.T) {
+	t.Parallel()
+	at := func(namespace, id, called string) place {
+		return place{ref: api.EndpointRef{Namespace: namespace, Container: id}, called: called, name: namespace + "/" + id}
+	}
+	d := directory{endpoints: []place{at("prod", "db", ""), at("staging", "db", ""), at("prod", "c1", "cache"), at("moby", "c2", "cache")}}
+	for _, tt := range []struct{ source, typed, want string }{
+		{"prod", "db", "prod/db"}, {"staging", "db", "staging/db"}, {"prod", "staging/db", "staging/db"},
+		{"prod", "cache", "prod/c1"}, {"default", "cache", "moby/c2"},
+	} {
+		d.asker = at(tt.source, "app", "")
+		if got, err := d.find(tt.typed); err != nil || got.name != tt.want {
+			t.Errorf("%s from %s is %q (%v), want %q", tt.typed, tt.source, got.name, err, tt.want)
+		}
+	}
+}
