@@ -27,7 +27,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The API check and the upgrade tests need the commits of the releases.
+          # The upgrade tests and the check of the Go examples need the commits of the releases.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-go@v6
