@@ -152,7 +152,7 @@ func (p *parts) ask(ctx context.Context, m ipam.Node, q *check.Peer) {
 	switch {
 	case err == nil:
 		q.Ahead, q.Within, q.MACs = there.Sub(before.Add(took/2)), took/2, macs
-	case !isSilence(err): // The agent has answered with an error, for example because it is too old for this call.
+	case !isSilence(err): // The agent has answered with an error.
 	case q.Address.IsValid():
 		q.Silent, q.Closed = err.Error(), check.Closed(ctx, q.Address)
 	default:

@@ -31,7 +31,7 @@ func probeUpstreams(ctx context.Context, cfg config.Config) (out []check.Upstrea
 	defer cancel()
 	cl := control.NewClient(control.SocketOf(cfg.SocketPath()))
 	defer cl.Close()
-	list, _ := cl.ProbeUpstreams(ctx) // If the DNS server is down or too old, the agent's status reports that.
+	list, _ := cl.ProbeUpstreams(ctx) // If the DNS server is down, the agent's status reports that.
 	for _, u := range list {
 		out = append(out, check.Upstream(u))
 	}

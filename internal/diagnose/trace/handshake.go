@@ -28,8 +28,8 @@ func (h Handshake) Side() api.TraceSide {
 	return api.TraceSide{Node: h.Node, Leave: p.hops}
 }
 
-// WithHandshake appends the result of the TCP handshake to a trace. Nodes of earlier releases return no such result,
-// and the trace then stays unchanged. WithHandshake has no side effects.
+// WithHandshake appends the result of the TCP handshake to a trace. Without such a result, the trace
+// stays unchanged. WithHandshake has no side effects.
 func WithHandshake(t api.Trace, side api.TraceSide) api.Trace {
 	for _, h := range side.Leave {
 		if h.What == whatHandshake {

@@ -46,7 +46,7 @@ func (b *Backend) RemoveNetwork(ctx context.Context, name string, force bool) er
 }
 
 // disconnectCommands returns a command for each machine where a Docker network is connected to the Stellar network. It
-// omits a machine whose agent does not answer, or is too old to list its Docker networks.
+// omits a machine whose agent does not answer.
 func (b *Backend) disconnectCommands(ctx context.Context, p *Parts, network string) (commands []string) {
 	if command, ok := disconnectCommand(b.localDockerNetworks(ctx), network); ok {
 		commands = append(commands, command.Quoted())

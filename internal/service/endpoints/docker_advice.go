@@ -23,7 +23,7 @@ func (b *Backend) DockerAdvice(ctx context.Context, node ipam.Node, leases []ipa
 		return "", others
 	}
 	networks, err := b.dockerNetworksOf(ctx, node)
-	if err != nil { // An earlier release does not list its networks for other nodes.
+	if err != nil {
 		return "`stellar docker revert` disconnects Docker's networks, and restarts only the containers of managed networks", others
 	}
 	return dockerAdvice(ofDocker, networks), others

@@ -33,7 +33,7 @@ func TestJoinReports(t *testing.T) {
 	}
 	want := []string{
 		"db home crashed", "the service db of project shop has crashed on home (exit code 3)", "on node home: docker logs --tail 50 'a b'",
-		"jobs old unknown", "web unlisted unknown",
+		"jobs off unknown", "web unlisted unknown",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

@@ -138,13 +138,3 @@ func TestNamesakesWithoutUniqueName(t *testing.T) {
 		t.Errorf("got %+v, want the fix %q", got, want)
 	}
 }
-
-// While a member is too old for overrides, the record is stored as a plain one, and its target has no network.
-func TestNamesakesWithOlderMember(t *testing.T) {
-	t.Parallel()
-	c := newNamesakeCluster(t, twoProjects...)
-	c.level = ipam.OverrideLevel - 1
-	if got := c.warningAfterSet("photos.example.com", "web"); got == nil || !strings.Contains(got.Message, "called web in network proxy") {
-		t.Errorf("got %+v", got)
-	}
-}

@@ -10,18 +10,16 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// Feed streams zone updates to the DNS server. It gets each update by calling next with the server's protocol version.
+// Feed streams zone updates to the DNS server. It gets each update by calling next.
 // Feed runs until ctx ends, next fails or the server disconnects, and it always returns an error.
-func (c *Client) Feed(ctx context.Context, next func(ctx context.Context, protocol int) (zone.Update, error)) error {
+func (c *Client) Feed(ctx context.Context, next func(context.Context) (zone.Update, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	c = newClient(c.path, cancel)
 	defer c.Close()
-	// Ask the server which protocol version it speaks. The answer holds only for this server process, because a
-	// replacement may speak another version. That is why the client above cancels the feed as soon as the server closes
-	// a connection.
-	status, err := c.Status(ctx)
-	if err != nil {
+	// Building the first update is expensive, so check first that a server answers. The client above cancels the feed as
+	// soon as that server closes a connection.
+	if _, err := c.Status(ctx); err != nil {
 		return err
 	}
 	r, w := io.Pipe()
@@ -37,7 +35,7 @@ func (c *Client) Feed(ctx context.Context, next func(ctx context.Context, protoc
 	}()
 	out := json.NewEncoder(w)
 	for seq := uint64(1); ; seq++ {
-		u, err := next(ctx, status.Protocol)
+		u, err := next(ctx)
 		u.Seq = seq
 		if err == nil {
 			err = out.Encode(u)

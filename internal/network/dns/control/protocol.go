@@ -28,17 +28,13 @@ const (
 	//
 	// DELETE with ?owner=OWNER unregisters the container.
 	PathRelay = "/relay"
-	// PathRelayTCP works like PathRelay, but passes the TCP sockets from dnsrelay.OpenTCP. Servers of earlier releases
-	// answer with status 404.
+	// PathRelayTCP works like PathRelay, but passes the TCP sockets from dnsrelay.OpenTCP.
 	PathRelayTCP = "/relay/tcp"
 )
 
 // Protocol is the version of the zone update format. It is incremented when updates gain content that the server must
 // understand. For example, a server of version 0 ignores Settings.Forwarded.
 const Protocol = 7
-
-// ProtocolRecords is the protocol version that introduced Update.ChangedRecords.
-const ProtocolRecords = 3
 
 // ProtocolNamedPorts is the protocol version that introduced Host.Ports and Host.HTTPProbe.
 const ProtocolNamedPorts = 7

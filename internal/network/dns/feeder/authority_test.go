@@ -20,7 +20,6 @@ import (
 	"github.com/miekg/dns"
 
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/server"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/testx/dnstest"
@@ -63,7 +62,6 @@ type agentBed struct {
 	led       bool
 	caughtUp  bool
 
-	protocol int // that the agent takes the server for
 	feed     *server.Feed
 	seq      uint64         // of the last update
 	settings *zone.Settings // the last that were sent
@@ -71,7 +69,7 @@ type agentBed struct {
 }
 
 func newAgentBed(t *testing.T) *agentBed {
-	b := &agentBed{store: &store{t: t, state: ipam.New()}, socket: filepath.Join(t.TempDir(), "s"), led: true, caughtUp: true, protocol: control.Protocol}
+	b := &agentBed{store: &store{t: t, state: ipam.New()}, socket: filepath.Join(t.TempDir(), "s"), led: true, caughtUp: true}
 	var stop func()
 	b.server, stop = serveControl(t, b.socket)
 	t.Cleanup(stop)
@@ -124,9 +122,6 @@ func (b *agentBed) connect() {
 
 // send passes the next update of the feed to the server.
 func (b *agentBed) send(u zone.Update) error {
-	if b.protocol < control.ProtocolRecords {
-		u.ChangedRecords = nil // such a server ignores them
-	}
 	if u.Whole {
 		b.wholes++
 	}
@@ -155,7 +150,7 @@ func (b *agentBed) sync() {
 				b.t.Fatal(err)
 			}
 		}
-		for _, u := range b.feeder.news(b.protocol) {
+		for _, u := range b.feeder.news() {
 			if err := b.send(u); err != nil {
 				b.t.Fatal(err)
 			}

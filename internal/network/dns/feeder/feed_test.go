@@ -118,35 +118,32 @@ func TestBadUpdateIsResent(t *testing.T) {
 	}
 }
 
-// TestRecordChangesByProtocol: a server of an earlier release gets all records, which is all that it
-// understands, and one of this release only the changed one.
-func TestRecordChangesByProtocol(t *testing.T) {
+// TestOnlyChangedRecordIsSent checks that a new record causes no update with all records.
+func TestOnlyChangedRecordIsSent(t *testing.T) {
 	t.Parallel()
-	for status, want := range map[string][2]int{`{}`: {2, 0}, fmt.Sprintf(`{"protocol":%d}`, control.Protocol): {0, 1}} {
-		socket, updates := filepath.Join(t.TempDir(), "s"), make(chan zone.Update, 16)
-		mux := http.NewServeMux()
-		mux.HandleFunc(control.PathStatus, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, status) })
-		mux.HandleFunc(control.PathFeed, func(_ http.ResponseWriter, r *http.Request) {
-			for lines := json.NewDecoder(r.Body); ; {
-				var u zone.Update
-				if lines.Decode(&u) != nil {
-					return
-				}
-				updates <- u
+	socket, updates := filepath.Join(t.TempDir(), "s"), make(chan zone.Update, 16)
+	mux := http.NewServeMux()
+	mux.HandleFunc(control.PathStatus, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"protocol":%d}`, control.Protocol) })
+	mux.HandleFunc(control.PathFeed, func(_ http.ResponseWriter, r *http.Request) {
+		for lines := json.NewDecoder(r.Body); ; {
+			var u zone.Update
+			if lines.Decode(&u) != nil {
+				return
 			}
-		})
-		l, err := net.Listen("unix", socket)
-		if err != nil {
-			t.Fatal(err)
+			updates <- u
 		}
-		server := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
-		server.Start()
-		t.Cleanup(server.Close)
-		s := runFeeder(t, socket)
-		<-updates // the whole zone
-		s.setRecord("second", "192.0.2.2")
-		if u := <-updates; [2]int{len(u.Records), len(u.ChangedRecords)} != want || u.Machines != nil {
-			t.Errorf("status %s: %+v", status, u)
-		}
+	})
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
+	server.Start()
+	t.Cleanup(server.Close)
+	s := runFeeder(t, socket)
+	<-updates // the whole zone
+	s.setRecord("second", "192.0.2.2")
+	if u := <-updates; len(u.Records) != 0 || len(u.ChangedRecords) != 1 || u.Machines != nil {
+		t.Errorf("got %+v", u)
 	}
 }

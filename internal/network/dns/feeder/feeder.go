@@ -243,12 +243,12 @@ func (f *Feeder) feed(ctx context.Context) error {
 		reported = f.cfg.Own.reported
 	}
 	var queue []zone.Update
-	return f.client.Feed(ctx, func(ctx context.Context, protocol int) (zone.Update, error) {
+	return f.client.Feed(ctx, func(ctx context.Context) (zone.Update, error) {
 		for len(queue) == 0 {
 			if err := f.load(ctx); err != nil {
 				return zone.Update{}, err
 			}
-			if queue = f.news(protocol); len(queue) > 0 {
+			if queue = f.news(); len(queue) > 0 {
 				break
 			}
 			select {

@@ -15,7 +15,6 @@ import (
 	"github.com/miekg/dns"
 
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/server"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/testx/dnstest"
@@ -166,7 +165,7 @@ func TestRemovedNode(t *testing.T) {
 	s.apply(ipam.BindLease{Fence: fence, Addr: addr("172.16.0.2"), Owner: owner}, ipam.MarkLease{Fence: fence, Addr: addr("172.16.0.2"), Owner: owner, State: ipam.Attached})
 	z := zone.NewZone()
 	tell := func() {
-		for _, u := range s.feeder.news(control.Protocol) {
+		for _, u := range s.feeder.news() {
 			z.Apply(u)
 		}
 	}

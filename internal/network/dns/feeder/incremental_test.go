@@ -15,7 +15,6 @@ import (
 
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/server"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/testx/dnstest"
@@ -31,9 +30,6 @@ func TestIncrementalEqualsRebuild(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			c := &churn{agentBed: newAgentBed(t), Rand: rand.New(rand.NewPCG(seed, 0))}
-			if seed%4 == 3 {
-				c.protocol = 0
-			}
 			c.sync()
 			appended := 0
 			for step := range steps {
@@ -231,7 +227,7 @@ func (c *churn) disturbFeed() {
 	c.sync()
 	before := c.server.Zone().All()
 	c.try(ipam.Set{Key: ipam.SettingName + "db", Value: fmt.Sprint("10.0.", c.IntN(256), ".", c.IntN(256))})
-	updates := c.feeder.news(c.protocol)
+	updates := c.feeder.news()
 	if len(updates) == 0 {
 		return
 	}
@@ -257,7 +253,7 @@ func (c *churn) rebuild() *zone.Zone {
 	f := NewFeeder(cfg)
 	f.overlay.overrides, f.unsent.all = maps.Clone(c.feeder.overlay.overrides), true
 	z := zone.NewZone()
-	for _, u := range f.news(control.Protocol) {
+	for _, u := range f.news() {
 		z.Apply(u)
 	}
 	z.SetPeers(c.dead)

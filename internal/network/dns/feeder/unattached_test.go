@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/ipam"
 )
 
@@ -15,7 +14,7 @@ func TestUnattachedLeasesAreSent(t *testing.T) {
 	b := newAgentBed(t)
 	b.sync()
 	sent := func() (names []string) {
-		for _, u := range b.feeder.news(control.Protocol) {
+		for _, u := range b.feeder.news() {
 			for _, h := range u.Unattached {
 				names = append(names, h.Name)
 			}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -16,8 +15,8 @@ func (f *Feeder) view(fn func(base)) {
 	f.cfg.Read(func(v replica.View) { fn(base{v.State, f.saved}) })
 }
 
-// news returns the updates that bring the DNS server up to date, in the given protocol version.
-func (f *Feeder) news(protocol int) (out []zone.Update) {
+// news returns the updates that bring the DNS server up to date.
+func (f *Feeder) news() (out []zone.Update) {
 	led := f.cfg.Current()
 	f.zoneMu.Lock()
 	f.mu.Lock()
@@ -42,7 +41,7 @@ func (f *Feeder) news(protocol int) (out []zone.Update) {
 			return
 		}
 		u := f.update(b, &c)
-		u.Records, u.ChangedRecords = f.recordsToSend(b, &c, protocol)
+		u.Records, u.ChangedRecords = f.recordsToSend(b, &c)
 		u.Current = &current
 		settingsChanged := c.all || c.rest || len(c.subnets) > 0
 		if settingsChanged || !same {
@@ -129,14 +128,14 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 
 // recordsToSend returns the static DNS records for the next update. It returns either the complete list, or only the
 // records of the names that changed. Both results are nil if there is nothing to send. The caller holds zoneMu.
-func (f *Feeder) recordsToSend(b base, c *changes, protocol int) (all []zone.Record, changed map[string][]zone.Record) {
+func (f *Feeder) recordsToSend(b base, c *changes) (all []zone.Record, changed map[string][]zone.Record) {
 	if !c.all && (len(c.records) == 0 || b.saved != nil) {
 		return nil, nil
 	}
 	for key := range c.records {
 		f.irregular = f.irregular || isIrregular(key)
 	}
-	if c.all || f.irregular || protocol < control.ProtocolRecords {
+	if c.all || f.irregular {
 		f.irregular = false
 		for key := range b.state.Names() {
 			f.irregular = f.irregular || isIrregular(key)

@@ -32,7 +32,7 @@ func (o *Origin) merge(u Origin) {
 // Peer is another node that holds subnets.
 type Peer struct {
 	ID ipam.NodeID `json:"id"`
-	// Addrs lists the addresses from which the peer's report can be fetched. It is empty if the peer is too old to serve reports.
+	// Addrs lists the addresses from which the peer's report can be fetched.
 	Addrs   []netip.AddrPort `json:"addrs,omitempty"`
 	Subnets []ipam.SubnetKey `json:"subnets"`
 }
