@@ -44,6 +44,10 @@ type Containers interface {
 	// Kill ends the container's task if its init process still is pid. A task
 	// that has ended is no error.
 	Kill(ctx context.Context, key events.Key, pid int) error
+	// RestartSidecar restarts a sidecar in its main container's network namespace.
+	RestartSidecar(ctx context.Context, r events.SidecarRestart) error
+	// RestoreRestartPolicy restores a restart policy that a command has suspended.
+	RestoreRestartPolicy(ctx context.Context, key events.Key) error
 }
 
 // Leases hands out the addresses of this node's subnet. All methods are safe for
@@ -62,6 +66,7 @@ type Config struct {
 	Containers Containers
 	Leases     Leases
 	Network    Network
+	Networks   Networks
 	Logger     *slog.Logger // nil discards
 	Metrics    *Metrics     // nil: nobody reads them
 	Hold       Hold         // nil: no program is held
@@ -83,8 +88,7 @@ type Config struct {
 	// Node tells this node's CNI attachments from those with the same ID on other nodes.
 	Node ipam.NodeID
 	// Boot is the id of the machine's present boot; "": not known.
-	Boot     string
-	Networks Networks // nil: ipam.DefaultNetwork alone
+	Boot string
 	// IgnoreNamespaces are the containerd namespaces that the agent leaves alone.
 	IgnoreNamespaces []string
 	// Workers bounds how many containers the agent handles at once; 0 means 128.
@@ -150,9 +154,6 @@ func New(cfg Config) *Agent {
 	}
 	if cfg.Metrics == nil {
 		cfg.Metrics = NewMetrics(prometheus.NewRegistry())
-	}
-	if cfg.Networks == nil {
-		cfg.Networks = oneNetwork{}
 	}
 	if cfg.Workers == 0 {
 		cfg.Workers = defaultWorkers

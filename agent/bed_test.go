@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -117,7 +118,7 @@ func (b *bed) start() {
 	b.metrics = NewMetrics(b.reg)
 	b.a = New(Config{
 		NodeName: "n1", Node: "0123456789abcdef0123456789abcdef", Containers: b.c, Leases: b.l, Network: b.kernel, Metrics: b.metrics,
-		Logger: log, Dir: b.dir, PendingDels: b.pendingDels, Hold: b.hold, Networks: b.networks, Retention: b.retention, Barred: func() error {
+		Logger: log, Dir: b.dir, PendingDels: b.pendingDels, Hold: b.hold, Networks: cmp.Or[Networks](b.networks, oneNetwork{}), Retention: b.retention, Barred: func() error {
 			if why := b.barred.Load(); why != nil {
 				return *why
 			}

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"sync"
@@ -233,4 +234,12 @@ func (c *fakeContainerd) allLooks() (n int) {
 		n += i
 	}
 	return n
+}
+
+func (*fakeContainerd) RestartSidecar(context.Context, events.SidecarRestart) error {
+	return errors.ErrUnsupported
+}
+
+func (*fakeContainerd) RestoreRestartPolicy(context.Context, events.Key) error {
+	return errors.ErrUnsupported
 }

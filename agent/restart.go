@@ -24,13 +24,6 @@ const (
 	restartTimeout = 10 * time.Minute
 )
 
-// sidecarRestarter restarts a sidecar in its main container's network namespace, and restores restart policies. If
-// Config.Containers does not implement this interface, the agent does neither.
-type sidecarRestarter interface {
-	RestartSidecar(ctx context.Context, r events.SidecarRestart) error
-	RestoreRestartPolicy(ctx context.Context, key events.Key) error
-}
-
 // restartState tracks a container's exits and restarts. Only the container's worker accesses it.
 type restartState struct {
 	policy   labels.RestartPolicy
@@ -68,8 +61,7 @@ type restarter struct {
 // update schedules or starts a restart if the sidecar needs it. It runs after each pass that has inspected the container.
 func (r *restarter) update(ctx context.Context) {
 	r.restorePolicy(ctx)
-	runtime, ok := r.agent.cfg.Containers.(sidecarRestarter)
-	if !ok || r.c.choice.networkOf == "" {
+	if r.c.choice.networkOf == "" {
 		return
 	}
 	s, now := &r.c.restart, r.agent.now()
@@ -102,7 +94,7 @@ func (r *restarter) update(ctx context.Context) {
 	if pid == 0 {
 		s.failures++
 	}
-	r.start(ctx, runtime, events.SidecarRestart{
+	r.start(ctx, events.SidecarRestart{
 		Key: r.c.Key, PID: pid, Owner: r.c.choice.networkOf, OwnerPID: ownerPID,
 		Wanted: func(c *events.Container) bool { return labels.RestartPolicyOf(c).Active },
 	})
@@ -110,11 +102,10 @@ func (r *restarter) update(ctx context.Context) {
 
 // restorePolicy restores a restart policy that a killed command has left suspended, and retries after a failure.
 func (r *restarter) restorePolicy(ctx context.Context) {
-	runtime, ok := r.agent.cfg.Containers.(sidecarRestarter)
-	if !ok || !r.c.restart.suspended {
+	if !r.c.restart.suspended {
 		return
 	}
-	if err := runtime.RestoreRestartPolicy(ctx, r.c.Key); err != nil {
+	if err := r.agent.cfg.Containers.RestoreRestartPolicy(ctx, r.c.Key); err != nil {
 		r.agent.log.Warn("cannot restore restart policy, will retry", "container", r.c.Key, "err", err)
 		r.agent.queue.addAfter(r.c.subject, maxRestartDelay)
 		return
@@ -138,7 +129,7 @@ func (r *restarter) endedForRestart() bool {
 //
 // The new task is paused until a worker has reconciled the sidecar. Only one worker handles a container at a time, so a
 // worker that ran the restart itself would block the reconciliation that the task is waiting for.
-func (r *restarter) start(ctx context.Context, runtime sidecarRestarter, request events.SidecarRestart) {
+func (r *restarter) start(ctx context.Context, request events.SidecarRestart) {
 	r.agent.mu.Lock()
 	r.c.shared.restarting = true
 	r.agent.mu.Unlock()
@@ -147,7 +138,7 @@ func (r *restarter) start(ctx context.Context, runtime sidecarRestarter, request
 	r.agent.watchers.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, restartTimeout)
 		defer cancel()
-		err := runtime.RestartSidecar(ctx, request)
+		err := r.agent.cfg.Containers.RestartSidecar(ctx, request)
 		if err != nil && ctx.Err() == nil {
 			r.agent.log.Warn("cannot restart sidecar, will retry", "container", request.Key, "err", err)
 		}

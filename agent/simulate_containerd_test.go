@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -287,3 +288,9 @@ func (c simLooks) Kill(_ context.Context, key events.Key, pid int) error {
 }
 
 func sortedPIDs(m map[int]*simProc) []int { return slices.Sorted(maps.Keys(m)) }
+
+func (simLooks) RestartSidecar(context.Context, events.SidecarRestart) error {
+	return errors.ErrUnsupported
+}
+
+func (simLooks) RestoreRestartPolicy(context.Context, events.Key) error { return errors.ErrUnsupported }

@@ -8,7 +8,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// oneNetwork implements Networks for a node that has only the default network, and no Docker networks.
+// oneNetwork implements Networks for a node that has only the default network, and no Docker networks. Other
+// fakes embed it, and replace what their tests change.
 type oneNetwork struct{}
 
 func (oneNetwork) Names() []string                                  { return []string{ipam.DefaultNetwork} }
