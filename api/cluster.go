@@ -27,6 +27,8 @@ type Cluster struct {
 	// AllowFrom are the sources outside the cluster that may connect to the default network.
 	AllowFrom  ipam.AllowFrom `json:"allowFrom"`
 	IPv6Prefix netip.Prefix   `json:"ipv6Prefix,omitzero"` // zero while IPv6 is off
+	// Changed is false if the cluster existed already.
+	Changed bool `json:"changed"`
 }
 
 // Roles of a token, and of a node in what concerns Raft.
@@ -59,6 +61,8 @@ type Joined struct {
 	// Warnings are what the operator should know, e.g. host ranges that were
 	// reserved.
 	Warnings []string `json:"warnings"`
+	// Changed is false if the node was a member already, and has got no new certificate, server address or place in Raft.
+	Changed bool `json:"changed"`
 }
 
 // Removal is what became of a node that is no member any more.

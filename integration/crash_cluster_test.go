@@ -68,7 +68,7 @@ func (c *crashPair) enter(dying *crashBed, p failpoint.Name) {
 		c.a.awaitReady()
 	}
 	if err != nil {
-		if _, err := c.b.tryJoin(c.a.node, c.token); err != nil && !strings.Contains(err.Error(), "already belongs to a cluster") {
+		if _, err := c.b.tryJoin(c.a.node, c.token); err != nil {
 			t.Fatalf("the join cannot be repeated: %v\n%s", err, c.b.tail())
 		}
 	}

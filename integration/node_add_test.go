@@ -162,7 +162,7 @@ func TestNodeAdd(t *testing.T) {
 		t.Errorf("%d connections, want 1", n)
 	}
 	again := a.startWithSSH(sshdB, "node", "add", "root@remote", "-o", "json")
-	again.ends(0, "member already")
+	again.ends(0, "nothing changed: node b is a member already", `"changed": false`)
 	var result struct {
 		Node string
 		Path struct{ Peer, Path string }
@@ -181,5 +181,10 @@ func TestNodeAdd(t *testing.T) {
 	home.host.Run(t, "nft", "delete table ip test")
 	join.ends(0, "Joining the cluster at 192.0.2.1:9640", "Role:     node", "Path:     tunnel to a")
 	a.awaitNoValidToken()
+	tokens := a.cli("cluster", "token", "ls", "-o", "name")
+	home.startWithSSH(sshdA, "cluster", "join", "--ssh", "root@192.0.2.1", "-o", "json").ends(0, "nothing changed", `"changed": false`)
+	if now := a.cli("cluster", "token", "ls", "-o", "name"); now != tokens {
+		t.Errorf("a repeated join has made a token: before\n%safterwards\n%s", tokens, now)
+	}
 	home.startWithSSH(sshdB, "node", "add", "root@remote").ends(8, "node "+home.name+" may not add nodes (hint: type the command on node a or b;")
 }

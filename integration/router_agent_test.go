@@ -43,11 +43,13 @@ func TestRouterAgent(t *testing.T) {
 	gw := newRouter(t, s.Router)
 	gw.startAgent()
 	gw.refuses(7, "infrastructure router", "cluster", "init", "--yes")
-	joined, err := gw.tryJoin(a, a.token(), "-o", "json")
+	token := a.token()
+	joined, err := gw.tryJoin(a, token, "-o", "json")
 	if err != nil {
 		t.Fatal(err)
 	}
 	gw.awaitReady()
+	gw.wantChanged(false, "cluster", "join", a.address(), "--token-file", writeConfig(t, token))
 	ea, eb := a.start("ca"), b.start("cb")
 	a.firstReply("ca", eb.Address)
 	want := "172.16.0.0/22 via 192.168.1.11 dev eth1 blackhole 172.16.0.0/12 metric 4294967295 172.16.4.0/22 via 192.168.2.12 dev eth2 172.16.8.0/22 via 192.168.1.13 dev eth1"

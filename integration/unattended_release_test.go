@@ -6,9 +6,20 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
+
+// scriptCommand returns a shell in which `stellar` calls the machine's agent.
+func (m *machine) scriptCommand(script string) *exec.Cmd {
+	cmd := exec.CommandContext(m.t.Context(), "sh", "-c", `stellar() { "$0" --timeout `+wait.Timeout.String()+` "$@"; }; `+script, binary)
+	cmd.Env = append(os.Environ(), raceOptions, m.addressEnv())
+	return cmd
+}
 
 // TestStatusAfterJoin checks that `status --wait` shows no warning while a new node's tunnel and relay come up.
 func TestStatusAfterJoin(t *testing.T) {

@@ -269,14 +269,10 @@ func (b *Backend) InitCluster(_ context.Context, s api.ClusterSpec) (api.Cluster
 		return api.Cluster{}, err
 	}
 	if _, ok := b.state.Cluster(); ok {
-		return api.Cluster{}, ipam.ErrAlreadyInitialized
+		c, err := b.cluster()
+		return c, cmp.Or(err, s.CheckRepeat(c))
 	}
-	if !s.Network.IsValid() {
-		s.Network = netip.MustParsePrefix("172.16.0.0/12")
-	}
-	if s.SubnetPrefix == 0 {
-		s.SubnetPrefix = 22
-	}
+	s.Network, s.SubnetPrefix = cmp.Or(s.Network, api.DefaultClusterNetwork), cmp.Or(s.SubnetPrefix, api.DefaultSubnetPrefix)
 	if s.AllowFrom == "" {
 		s.AllowFrom = ipam.AllowNone
 	}
@@ -290,9 +286,20 @@ func (b *Backend) InitCluster(_ context.Context, s api.ClusterSpec) (api.Cluster
 	if err != nil {
 		return api.Cluster{}, err
 	}
-	sub, err := b.subnet()
 	b.addEvent("cluster", ClusterID, "initialised")
-	return api.Cluster{Cluster: ClusterID, Node: NodeName, Network: s.Network, Subnet: sub.Prefix, AllowFrom: s.AllowFrom, IPv6Prefix: b.state.IPv6()}, err
+	c, err := b.cluster()
+	c.Changed = true
+	return c, err
+}
+
+// cluster describes the existing cluster. The caller has locked b.
+func (b *Backend) cluster() (api.Cluster, error) {
+	sub, err := b.subnet()
+	network := b.state.Default()
+	return api.Cluster{
+		Cluster: ClusterID, Node: NodeName, Network: network.Prefix, Subnet: sub.Prefix,
+		AllowFrom: b.state.AllowFrom(network.Name), IPv6Prefix: b.state.IPv6(),
+	}, err
 }
 
 // Nodes implements server.Cluster.

@@ -103,7 +103,7 @@ func (b *Backend) JoinCluster(_ context.Context, s api.JoinSpec) (api.Joined, er
 		return api.Joined{}, err
 	}
 	if _, ok := b.state.Cluster(); ok {
-		return api.Joined{}, ipam.ErrAlreadyInitialized
+		return b.joinAgain(s)
 	}
 	if s.Token == "" {
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "no token: pass --token-file FILE, or --token-file - for standard input").
@@ -136,8 +136,17 @@ func (b *Backend) JoinCluster(_ context.Context, s api.JoinSpec) (api.Joined, er
 	sub, err := b.subnet()
 	return api.Joined{
 		Cluster: ClusterID, Node: NodeName, Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: sub.Prefix, Role: api.RoleServer,
-		Warnings: []string{"172.17.0.0/16 is used by this host and was reserved"},
+		Warnings: []string{"172.17.0.0/16 is used by this host and was reserved"}, Changed: true,
 	}, err
+}
+
+// joinAgain answers a member's join. Only RemoteAddress belongs to the member's cluster. The caller has locked b.
+func (b *Backend) joinAgain(s api.JoinSpec) (api.Joined, error) {
+	if s.Address != RemoteAddress {
+		return api.Joined{}, ipam.ErrAlreadyInitialized
+	}
+	c, err := b.cluster()
+	return api.Joined{Cluster: c.Cluster, Node: c.Node, Network: c.Network, Subnet: c.Subnet, Role: api.RoleServer}, err
 }
 
 // LeaveCluster implements server.Membership.
@@ -164,6 +173,9 @@ func (b *Backend) Settings(context.Context) ([]api.Setting, error) {
 	out := []api.Setting{{Key: ipam.SettingEncrypt, Value: b.state.Setting(ipam.SettingEncrypt)}}
 	if p := b.state.IPv6(); p.IsValid() {
 		out = append(out, api.Setting{Key: api.SettingIPv6, Value: "on"}, api.Setting{Key: api.SettingIPv6Prefix, Value: p.String()})
+	}
+	for name, value := range b.state.Names() {
+		out = append(out, api.Setting{Key: api.SettingName + name, Value: value})
 	}
 	return out, nil
 }

@@ -28,6 +28,9 @@ func (b *Backend) CreateNetwork(_ context.Context, s api.NetworkSpec) (api.Netwo
 	if c.SubnetBits == 0 {
 		c.SubnetBits = 26
 	}
+	if n, exists := b.state.Network(c.Name); exists {
+		c.Prefix = cmp.Or(c.Prefix, n.Prefix)
+	}
 	if !c.Prefix.IsValid() {
 		if c.Prefix, err = b.state.FreePrefix(c.SubnetBits, nil); err != nil {
 			return api.NetworkDetail{}, api.Errorf(api.CodeExhausted, "%w", err)

@@ -45,7 +45,8 @@ func Example() {
 	}
 
 	// Each error has a code, so a program need not read its message.
-	if _, err := agent.InitCluster(ctx, cluster); api.CodeOf(err) == api.CodeConflict {
+	other := api.ClusterSpec{Network: netip.MustParsePrefix("10.80.0.0/12")}
+	if _, err := agent.InitCluster(ctx, other); api.CodeOf(err) == api.CodeConflict {
 		fmt.Println("the cluster exists already")
 	}
 	// Output:

@@ -60,7 +60,8 @@ type Agent interface {
 	// of api.EventLost. q.Nodes are ids. It returns the error of send.
 	Events(ctx context.Context, q api.EventQuery, send func(api.Event) error) error
 	// InitCluster makes a new one-node cluster and returns when the node holds
-	// its subnet. ipam.ErrAlreadyInitialized when the node belongs to one.
+	// its subnet. A repeated call changes nothing. ipam.ErrAlreadyInitialized when the node is a worker, or when its
+	// cluster differs from s; see api.ClusterSpec.CheckRepeat.
 	InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster, error)
 }
 

@@ -35,7 +35,9 @@ func (h clusterHandler) Join(ctx context.Context, m *stellarv1.ClusterJoinReques
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
-	h.audit(ctx, "joined a cluster on request", "cluster", j.Cluster, "address", s.Address, "subnet", j.Subnet, "role", j.Role, "replace", s.Replace)
+	if j.Changed {
+		h.audit(ctx, "joined a cluster on request", "cluster", j.Cluster, "address", s.Address, "subnet", j.Subnet, "role", j.Role, "replace", s.Replace)
+	}
 	return wire.FromJoined(j), nil
 }
 

@@ -111,7 +111,9 @@ func (h agentHandler) ClusterInit(ctx context.Context, m *stellarv1.ClusterInitR
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
-	h.audit(ctx, "cluster initialised", "cluster", c.Cluster, "network", c.Network, "allow_from", c.AllowFrom)
+	if c.Changed {
+		h.audit(ctx, "cluster initialised", "cluster", c.Cluster, "network", c.Network, "allow_from", c.AllowFrom)
+	}
 	return wire.FromCluster(c), nil
 }
 

@@ -23,7 +23,6 @@ import (
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx/wait"
-	"stellar.io/stellar/ipam"
 )
 
 var equate = cmp.Options{cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{}), cmpopts.EquateEmpty()}
@@ -66,12 +65,15 @@ func TestEveryCall(t *testing.T) {
 		t.Errorf("Nodes before init: %v", err)
 	}
 	cluster, err := c.InitCluster(ctx, api.ClusterSpec{})
-	if err != nil || cluster.Subnet != netip.MustParsePrefix("172.16.0.0/22") {
+	if err != nil || !cluster.Changed || cluster.Subnet != netip.MustParsePrefix("172.16.0.0/22") {
 		t.Fatalf("InitCluster = %+v, %v", cluster, err)
 	}
-	_, err = c.InitCluster(ctx, api.ClusterSpec{})
-	if e, ok := errors.AsType[*api.Error](err); !ok || e.Code != api.CodeConflict || e.Hint == "" || !strings.Contains(e.Error(), ipam.ErrAlreadyInitialized.Error()) {
-		t.Errorf("second InitCluster: %v", err)
+	if again, err := c.InitCluster(ctx, api.ClusterSpec{}); err != nil || again.Changed || again.Cluster != cluster.Cluster {
+		t.Errorf("repeated InitCluster = %+v, %v", again, err)
+	}
+	_, err = c.InitCluster(ctx, api.ClusterSpec{SubnetPrefix: 24})
+	if e, ok := errors.AsType[*api.Error](err); !ok || e.Code != api.CodeConflict || e.Hint == "" || !strings.Contains(e.Error(), "subnets of /22, not /24") {
+		t.Errorf("InitCluster with other values: %v", err)
 	}
 	if v, err := c.Version(ctx); err != nil || v.Version != "v9.9.9" {
 		t.Errorf("Version = %+v, %v", v, err)

@@ -35,12 +35,12 @@ func (a *app) clusterInitCommand() *cobra.Command {
 			"  stellar cluster init --network 10.80.0.0/12 --subnet-prefix 24",
 	}
 	f := cmd.Flags()
-	f.StringVar(&networkText, "network", "172.16.0.0/12", "IP range for all containers, or auto for a /12 that this host does not use")
-	f.IntVar(&subnetPrefix, "subnet-prefix", 22, "prefix length of each node's subnet")
+	f.StringVar(&networkText, "network", api.DefaultClusterNetwork.String(), "IP range for all containers, or auto for a /12 that this host does not use")
+	f.IntVar(&subnetPrefix, "subnet-prefix", api.DefaultSubnetPrefix, "prefix length of each node's subnet")
 	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+" (default none)")
 	f.BoolVar(&ipv6, "ipv6", false, "give containers IPv6 addresses too")
 	f.StringVar(&ipv6Prefix, "ipv6-prefix", "", "with --ipv6: a unique local prefix, such as fd12:3456:789a::/96 (default random)")
-	return a.callAt(stageSocket, cmd, waitTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
+	return a.callAt(stageSocket, cmd, waitTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
 		auto := strings.EqualFold(networkText, "auto")
 		network, err := netip.ParsePrefix(networkText)
 		if !auto && (err != nil || network != network.Masked()) {
@@ -67,6 +67,9 @@ func (a *app) clusterInitCommand() *cobra.Command {
 		})
 		if err != nil {
 			return err
+		}
+		if !got.Changed {
+			noteUnchanged(stderr, "this node belongs to a cluster with these settings already")
 		}
 		if closed := closedPortWarning(ctx, cl); closed != "" {
 			a.warn("%s", closed)

@@ -108,6 +108,9 @@ func (c *clusterJoin) run(ctx context.Context, cl *client.Client, args []string,
 	if err != nil {
 		return withJoinHint(err, address)
 	}
+	if !got.Changed {
+		noteUnchanged(stderr, memberAlready(got))
+	}
 	got.Warnings = nonNil(got.Warnings)
 	for _, w := range got.Warnings {
 		fmt.Fprintf(stderr, "warning: %s\n", printable(c.app.renderHint(w)))
@@ -143,6 +146,8 @@ func (c *clusterJoin) join(ctx context.Context, cl *client.Client, spec api.Join
 	}
 	return got, err
 }
+
+func memberAlready(j api.Joined) string { return "node " + j.Node + " is a member already" }
 
 func membershipFields(j api.Joined) []field {
 	return []field{{"Cluster", j.Cluster}, {"Node", j.Node}, {"Role", j.Role}, {"Network", prefixCell(j.Network)}, {"Subnet", prefixCell(j.Subnet)}}

@@ -43,7 +43,7 @@ func (c *clusterJoin) overSSH(ctx context.Context, cl *client.Client, address st
 		_, port, _ := net.SplitHostPort(node.Address)
 		addresses = []string{candidateAddress(server.HostName(ctx), port), node.Address, candidateAddress(addrCell(server.Server), port)}
 	}
-	joined, err := c.joinWithNewToken(ctx, cl, server, addresses)
+	joined, err := c.joinAt(ctx, cl, server, addresses, isMember(own))
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeUnreachable && e.Hint == "" {
 		return e.WithHint("open the server's TCP port in its firewall, or add an address that this machine can reach: stellar cluster join --ssh " + c.destination + " HOST:PORT")
 	}
@@ -73,13 +73,12 @@ func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machin
 		}
 		err = server.Call(ctx, &status, "status")
 	}
-	fence, _ := own.Check(membership.CheckName)
 	switch {
 	case status.Node == "" && err != nil: // `stellar status` also fails for an unhealthy agent, but then it prints a report.
 		return node, err
 	case status.Cluster == "":
 		return node, api.Errorf(api.CodeNotInitialized, "%s is not a member of a cluster", c.destination).WithHint("on " + status.Node + ": `stellar cluster init --network auto`")
-	case own.Cluster == "" || fence.State == api.Err: // a node that has left may join any cluster
+	case !isMember(own): // a node that has left may join any cluster
 	case own.Cluster != status.Cluster:
 		return node, api.Errorf(api.CodeConflict, "this node is a member of another cluster, %s", own.Cluster).WithHint("leave it first: `stellar cluster leave`")
 	default:
@@ -95,6 +94,24 @@ func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machin
 			WithHint("give --ssh the address of " + serversText(list.Items))
 	}
 	return node, nil
+}
+
+// isMember reports whether the node with this status belongs to a cluster, and is not fenced.
+func isMember(status api.StatusReport) bool {
+	fence, _ := status.Check(membership.CheckName)
+	return status.Cluster != "" && fence.State != api.Err
+}
+
+// joinAt joins at the first address that answers. A member needs a token only if its certificate has expired, or if the
+// server reveals that the member was removed. Both are conflicts for a join without a token.
+func (c *clusterJoin) joinAt(ctx context.Context, cl *client.Client, server provision.Machine, addresses []string, isMember bool) (api.Joined, error) {
+	if isMember {
+		joined, err := c.joinWithToken(ctx, cl, addresses, "")
+		if api.CodeOf(err) != api.CodeConflict {
+			return joined, err
+		}
+	}
+	return c.joinWithNewToken(ctx, cl, server, addresses)
 }
 
 func (c *clusterJoin) joinWithNewToken(ctx context.Context, cl *client.Client, server provision.Machine, addresses []string) (api.Joined, error) {
@@ -114,7 +131,11 @@ func (c *clusterJoin) joinWithNewToken(ctx context.Context, cl *client.Client, s
 			c.warnUnrevoked(token.ID, err)
 		}
 	}()
-	return c.tryAddresses(ctx, addresses, token.Secret, func(ctx context.Context, spec api.JoinSpec) (api.Joined, error) {
+	return c.joinWithToken(ctx, cl, addresses, token.Secret)
+}
+
+func (c *clusterJoin) joinWithToken(ctx context.Context, cl *client.Client, addresses []string, token api.Secret) (api.Joined, error) {
+	return c.tryAddresses(ctx, addresses, token, func(ctx context.Context, spec api.JoinSpec) (api.Joined, error) {
 		ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 		defer cancel()
 		return c.join(ctx, cl, spec)

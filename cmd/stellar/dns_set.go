@@ -39,21 +39,17 @@ func (a *app) setRecord(ctx context.Context, cl *client.Client, args []string, s
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}
+	earlier := readEarlierSettings(ctx, cl)
 	settings, err := cl.ChangeSetting(ctx, api.Setting{Key: api.SettingName + args[0], Value: strings.Join(args[1:], " ")})
 	if err != nil {
 		return err
 	}
 	records = asStored(records, settings)
-	var items []dnsAnswer
-	for _, r := range records {
-		if !zone.IsWildcard(r.Name) {
-			items = append(items, dnsAnswer{strings.TrimSuffix(r.Name, "."), r.Type(), r.Value()})
-		}
-		if r.Override {
-			items = append(items, dnsAnswer{r.PublicName(), r.Type(), r.Value()})
-		}
+	changed := !isSameSetting(earlier, settings, api.SettingName+records[0].PublicName())
+	if !changed {
+		noteUnchanged(stderr, "the record "+records[0].PublicName()+" has this value already")
 	}
-	if err := answerList.print(a, stdout, items); err != nil {
+	if err := a.printRecords(stdout, records, changed); err != nil {
 		return err
 	}
 	if zone.MayBePublic(args[0]) {
@@ -65,6 +61,26 @@ func (a *app) setRecord(ctx context.Context, cl *client.Client, args []string, s
 		}
 	}
 	return nil
+}
+
+// printRecords prints the result of `dns set`.
+func (a *app) printRecords(stdout io.Writer, records []zone.Record, changed bool) error {
+	var items []dnsAnswer
+	for _, r := range records {
+		if !zone.IsWildcard(r.Name) {
+			items = append(items, dnsAnswer{strings.TrimSuffix(r.Name, "."), r.Type(), r.Value()})
+		}
+		if r.Override {
+			items = append(items, dnsAnswer{r.PublicName(), r.Type(), r.Value()})
+		}
+	}
+	if a.output != formatJSON {
+		return answerList.print(a, stdout, items)
+	}
+	return a.printResultJSON(stdout, answerList.kind, struct {
+		Items   []dnsAnswer `json:"items"`
+		Changed bool        `json:"changed"`
+	}{nonNil(items), changed})
 }
 
 // explainRecord says who gets a record whose typed name may be a public one.

@@ -66,14 +66,20 @@ func (a *app) networkCreateCommand() *cobra.Command {
 			}
 		}
 		announceExit(stderr, spec.Exit)
+		earlier := readEarlierNetworks(ctx, cl)
 		d, err := cl.CreateNetwork(ctx, spec)
 		if err != nil {
 			return err
 		}
+		changed := !earlier.hasNetwork(d.Network)
+		if !changed {
+			noteUnchanged(stderr, "network "+d.Name+" exists already with these settings")
+		}
 		if spec.Subnet.IsValid() {
 			noteOutsideRange(ctx, cl, d.Subnet, stderr)
 		}
-		err = printNetworkChange(a, stdout, stderr, d)
+		printNetworkNotices(stderr, d)
+		err = printObject(a, stdout, "Network", changedNetwork{d, changed}, d.Name, networkFields(d))
 		if spec.Discovery {
 			printDiscoverySetup(stderr, d)
 		}
@@ -98,6 +104,10 @@ func printNetworkNotices(stderr io.Writer, d api.NetworkDetail) {
 }
 
 func printNetwork(a *app, stdout io.Writer, d api.NetworkDetail) error {
+	return printObject(a, stdout, "Network", d, d.Name, networkFields(d))
+}
+
+func networkFields(d api.NetworkDetail) []field {
 	fields := []field{
 		{"Name", d.Name}, {"Subnet", subnetsText(d.Subnets, ", ")}, {"Per node", "/" + strconv.Itoa(d.SubnetPrefix)}, {"Way out", yesNo(!d.Internal)},
 		{"Allow from", string(d.AllowFrom)}, {"Namespaces", strings.Join(d.Namespaces, ", ")}, {"Nodes", strconv.Itoa(d.Nodes)}, {"Used", strconv.Itoa(d.Used)},
@@ -109,8 +119,7 @@ func printNetwork(a *app, stdout io.Writer, d api.NetworkDetail) error {
 		fields = withField(fields, "Docker", "on every node that runs it")
 	}
 	fields = withField(fields, "Discovery", discoveryText(d))
-	fields = withField(fields, "IPv6 subnet", subnetsText(d.IPv6Subnets, ", "))
-	return printObject(a, stdout, "Network", d, d.Name, fields)
+	return withField(fields, "IPv6 subnet", subnetsText(d.IPv6Subnets, ", "))
 }
 
 func subnetsText(subnets []netip.Prefix, separator string) string {

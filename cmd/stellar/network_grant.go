@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -12,7 +13,7 @@ import (
 )
 
 func (a *app) networkAllowCommand() *cobra.Command {
-	return a.grantCommand((*client.Client).AllowNetwork, &cobra.Command{
+	return a.grantCommand(a.allowNetwork, &cobra.Command{
 		Use: "allow FROM TO", Short: "Allow connections from one network to another", Args: cobra.ExactArgs(2),
 		Long: "Creates a grant: containers in FROM may connect to containers in TO. Replies are allowed,\n" +
 			"but connections from TO to FROM are not.",
@@ -22,31 +23,57 @@ func (a *app) networkAllowCommand() *cobra.Command {
 }
 
 func (a *app) networkDenyCommand() *cobra.Command {
-	return a.grantCommand((*client.Client).DenyNetwork, &cobra.Command{
+	return a.grantCommand(a.denyNetwork, &cobra.Command{
 		Use: "deny FROM TO", Short: "Revoke a grant and cut its open connections", Args: cobra.ExactArgs(2),
 		Example: "  stellar network deny staging prod --port tcp/5432",
 	})
 }
 
+// grantFunc adds or removes a grant, and prints the result.
+type grantFunc func(ctx context.Context, cl *client.Client, g api.NetworkGrant, stdout, stderr io.Writer) error
+
 // grantCommand makes cmd a command that adds or removes the grant FROM TO.
-func (a *app) grantCommand(change func(*client.Client, context.Context, api.NetworkGrant) (api.NetworkDetail, error), cmd *cobra.Command) *cobra.Command {
+func (a *app) grantCommand(change grantFunc, cmd *cobra.Command) *cobra.Command {
 	cmd.ValidArgsFunction = a.completeNetworks
 	port := cmd.Flags().String("port", "", "protocol and port, such as tcp/5432 or udp/53 (default: all)")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
-		g := api.NetworkGrant{From: args[0], To: args[1], Port: *port}
-		if _, err := g.Grant(); err != nil {
-			return err
-		}
-		d, err := change(cl, ctx, g)
+		g, err := api.NetworkGrant{From: args[0], To: args[1], Port: *port}.Grant()
 		if err != nil {
 			return err
 		}
-		if a.output != formatTable {
-			return printNetworkChange(a, stdout, stderr, d)
-		}
-		printNetworkNotices(stderr, d)
-		return printObject(a, stdout, "Network", d, d.Name, []field{{"Name", d.Name}, {"Reached by", grantsText(d, false)}})
+		return change(ctx, cl, api.GrantOf(g), stdout, stderr) // GrantOf spells the port as the agent's list does.
 	})
+}
+
+func (a *app) allowNetwork(ctx context.Context, cl *client.Client, g api.NetworkGrant, stdout, stderr io.Writer) error {
+	earlier := readEarlierNetworks(ctx, cl)
+	d, err := cl.AllowNetwork(ctx, g)
+	if err != nil {
+		return err
+	}
+	changed := !slices.Contains(earlier.grants, g)
+	if !changed {
+		noteUnchanged(stderr, "the grant from "+g.From+" to "+g.To+" exists already")
+	}
+	printNetworkNotices(stderr, d)
+	return printObject(a, stdout, "Network", changedNetwork{d, changed}, d.Name, a.grantFields(d))
+}
+
+func (a *app) denyNetwork(ctx context.Context, cl *client.Client, g api.NetworkGrant, stdout, stderr io.Writer) error {
+	d, err := cl.DenyNetwork(ctx, g)
+	if err != nil {
+		return err
+	}
+	printNetworkNotices(stderr, d)
+	return printObject(a, stdout, "Network", d, d.Name, a.grantFields(d))
+}
+
+// grantFields describes the network to which a grant leads.
+func (a *app) grantFields(d api.NetworkDetail) []field {
+	if a.output == formatWide {
+		return networkFields(d)
+	}
+	return []field{{"Name", d.Name}, {"Reached by", grantsText(d, false)}}
 }
 
 func (a *app) networkGrantsCommand() *cobra.Command {

@@ -29,6 +29,7 @@ type nodeAdd struct {
 	self    api.Node
 	machine provision.Machine
 	facts   provision.Facts
+	changed bool // the command has installed, configured or started something on the machine
 }
 
 func (a *app) nodeAddCommand() *cobra.Command {
@@ -85,6 +86,7 @@ func (c *nodeAdd) run(ctx context.Context, cl *client.Client, args []string, std
 	if err != nil {
 		return err
 	}
+	joined.Changed = joined.Changed || c.changed
 	err = c.steps.run("Waiting for node "+joined.Node, func() error { return c.machine.Call(ctx, nil, "wait", "ready") })
 	if err != nil {
 		return fmt.Errorf("%s has joined, but: %w", joined.Node, err)
@@ -188,6 +190,7 @@ func (c *nodeAdd) installMissing(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.changed = true
 	return c.check(ctx) // the distribution's containerd may be too old
 }
 
@@ -212,14 +215,21 @@ func (c *nodeAdd) install(ctx context.Context) error {
 		c.steps.say(fmt.Sprintf("warning: keeping Stellar %s on %s; this node has %s. To change it, pass --package FILE", c.facts.Version, c.destination, version))
 	}
 	if c.name != "" || c.advertise != "" {
-		if err := c.steps.run("Configuring the agent", func() error { return c.machine.Configure(ctx, c.facts, c.name, c.advertise) }); err != nil {
+		if err := c.steps.run("Configuring the agent", func() error { return c.configure(ctx) }); err != nil {
 			return err
 		}
 	}
 	if c.facts.Running && c.pkg == nil {
 		return nil
 	}
+	c.changed = true
 	return c.steps.run("Starting the agent", func() error { return c.machine.StartAgent(ctx) })
+}
+
+func (c *nodeAdd) configure(ctx context.Context) error {
+	changed, err := c.machine.Configure(ctx, c.facts, c.name, c.advertise)
+	c.changed = c.changed || changed
+	return err
 }
 
 // join adds the remote machine to the cluster. It creates a join token for this purpose, and revokes the token

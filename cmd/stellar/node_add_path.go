@@ -22,6 +22,9 @@ type testedPath struct {
 
 // finish waits until packets pass between this node and peer, and prints the result.
 func (j *sshJoin) finish(ctx context.Context, cl *client.Client, stdout io.Writer, joined api.Joined, peer string) error {
+	if !joined.Changed {
+		j.steps.say(unchangedPrefix + memberAlready(joined))
+	}
 	for _, warning := range joined.Warnings {
 		j.steps.say("warning: " + warning)
 	}

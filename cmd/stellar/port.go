@@ -63,7 +63,8 @@ func (a *app) portAddCommand() *cobra.Command {
 		if cmd.Flags().Changed("masquerade") {
 			spec.Masquerade = masquerade
 		}
-		if err := a.announcePort(ctx, cl, spec, stderr); err != nil {
+		changed, err := a.announcePort(ctx, cl, spec, stderr)
+		if err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(a.timeout, callTimeout)) // The user's time to answer does not count.
@@ -72,15 +73,28 @@ func (a *app) portAddCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if !changed && !spec.DryRun {
+			noteUnchanged(stderr, "port "+f.Listen()+" of node "+f.Node+" is forwarded to "+f.Destination()+" already")
+		}
 		a.warnOfPort(stderr, "the port is added, but ", f.Problem)
 		a.warnOfPort(stderr, "", f.Warning)
-		fields := []field{
-			{"Node", f.Node}, {"Port", f.Listen() + " (" + portLimits(f) + ")"}, {"Target", f.Destination()}, {"Network", f.Network}, {"Target node", f.TargetNode},
-		}
-		fields = withField(fields, "Pinned to", f.PinnedTo)
-		fields = withField(fields, "Masquerade", yesOrEmpty(f.Masquerade))
-		return printObject(a, stdout, "PortForward", f, f.Listen(), withField(fields, "Allow from", string(cmp.Or(f.AllowFrom, spec.AllowFrom))))
+		return a.printAddedPort(stdout, f, spec, changed)
 	})
+}
+
+// printAddedPort prints the result of `port add`.
+func (a *app) printAddedPort(stdout io.Writer, f api.PortForward, spec api.PortForwardSpec, changed bool) error {
+	fields := []field{
+		{"Node", f.Node}, {"Port", f.Listen() + " (" + portLimits(f) + ")"}, {"Target", f.Destination()}, {"Network", f.Network}, {"Target node", f.TargetNode},
+	}
+	fields = withField(fields, "Pinned to", f.PinnedTo)
+	fields = withField(fields, "Masquerade", yesOrEmpty(f.Masquerade))
+	fields = withField(fields, "Allow from", string(cmp.Or(f.AllowFrom, spec.AllowFrom)))
+	result := struct {
+		api.PortForward
+		Changed bool `json:"changed"`
+	}{f, changed}
+	return printObject(a, stdout, "PortForward", result, f.Listen(), fields)
 }
 
 // yesOrEmpty is the cell of an optional column, which is shown only if it has a value.

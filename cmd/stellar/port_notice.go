@@ -16,12 +16,15 @@ import (
 
 // announcePort says what a forwarded port will make public, before the port is added. It then asks for consent if a new
 // or changed port leads to a proxy, or if that is unknown. An error means that the port must not be added.
-func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.PortForwardSpec, stderr io.Writer) error {
+//
+// changes is false for a dry run, and for a port that exists already with the same settings.
+func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.PortForwardSpec, stderr io.Writer) (changes bool, err error) {
 	isDryRun := spec.DryRun
+	isCurrent := !isDryRun && catchUp(ctx, cl)
 	spec.DryRun = true
 	planned, err := cl.AddPortForward(ctx, spec)
 	if err != nil {
-		return err
+		return false, err
 	}
 	view, err := cl.PreviewPortForward(ctx, planned)
 	if err != nil {
@@ -33,14 +36,20 @@ func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.Port
 		needsConsent = needsConsent || port.Proxy != nil
 	}
 	a.printProblems(stderr, view.Gaps)
-	if isDryRun || !needsConsent || isForwarded(ctx, cl, planned) {
-		return nil
+	if isDryRun {
+		return false, nil
+	}
+	if isForwarded(ctx, cl, planned) {
+		return !isCurrent, nil
+	}
+	if !needsConsent {
+		return true, nil
 	}
 	target := planned.Target
 	if spec.Pin != "" {
 		target = planned.PinnedTo
 	}
-	return a.confirm(printable("forward port " + planned.Listen() + " to " + target))
+	return true, a.confirm(printable("forward port " + planned.Listen() + " to " + target))
 }
 
 // isForwarded reports whether the planned port already exists with the same settings. After an error it returns false,

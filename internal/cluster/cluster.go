@@ -172,6 +172,7 @@ func (m *Member) CompleteJoin(ctx context.Context, joined *api.Joined) error {
 		return nil
 	}
 	joined.Warnings = []string{} // They say that the node is a member already.
+	joined.Changed = true
 	return m.Watcher.ReenterRaft(ctx)
 }
 

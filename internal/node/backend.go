@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"time"
 
@@ -33,7 +34,6 @@ import (
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/internal/service/publicports"
 	"stellar.io/stellar/internal/service/settings"
-	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
 
@@ -184,22 +184,24 @@ func (n *Node) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster,
 	if n.IsRouter() {
 		return api.Cluster{}, api.Errorf(api.CodeConflict, "an infrastructure router cannot create a cluster; it can only join one").WithHint("stellar cluster join NODE --token-file FILE")
 	}
-	if err := refuseUsedIPv6(s.IPv6Prefix); err != nil {
-		return api.Cluster{}, err
+	if !n.HasCluster() { // A member's host uses the cluster's IPv6 prefix.
+		if err := refuseUsedIPv6(s.IPv6Prefix); err != nil {
+			return api.Cluster{}, err
+		}
 	}
 	if err := n.requireKernel(s.SubnetPrefix); err != nil {
 		return api.Cluster{}, err
 	}
-	if err := n.local.Init(ctx, s); err != nil {
+	err := n.local.Init(ctx, s)
+	if errors.Is(err, joining.ErrHasCluster) {
+		return n.repeatInit(ctx, s)
+	}
+	if err != nil {
 		return api.Cluster{}, err
 	}
-	if err := n.awaitParts(ctx); err != nil {
-		return api.Cluster{}, err
-	}
-	p := n.current()
-	c := api.Cluster{Cluster: p.ClusterID(), Node: n.id.Name, Network: p.Network.Prefix, Subnet: p.Subnet.Prefix}
-	p.View(func(s *ipam.State) { c.AllowFrom, c.IPv6Prefix = s.AllowFrom(p.Network.Name), s.IPv6() })
-	return c, nil
+	c, err := n.awaitClusterInfo(ctx)
+	c.Changed = true
+	return c, err
 }
 
 // JoinCluster implements server.Membership. It returns when the node holds its subnet. A
@@ -207,6 +209,9 @@ func (n *Node) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster,
 func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	if err := n.requireKernel(0); err != nil {
 		return api.Joined{}, err
+	}
+	if n.hasReplaced(s.Replace) {
+		s.Replace = ""
 	}
 	member := n.current()
 	out, err := n.local.Join(ctx, s)

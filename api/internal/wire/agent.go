@@ -79,7 +79,7 @@ func ToEventQuery(m *stellarv1.EventsRequest) api.EventQuery {
 func FromCluster(c api.Cluster) *stellarv1.ClusterInitResponse {
 	return &stellarv1.ClusterInitResponse{
 		Cluster: c.Cluster, Node: c.Node, Network: prefixText(c.Network), Subnet: prefixText(c.Subnet), AllowFrom: string(c.AllowFrom),
-		Ipv6Prefix: prefixText(c.IPv6Prefix),
+		Ipv6Prefix: prefixText(c.IPv6Prefix), Unchanged: !c.Changed,
 	}
 }
 
@@ -87,6 +87,6 @@ func FromCluster(c api.Cluster) *stellarv1.ClusterInitResponse {
 func ToCluster(m *stellarv1.ClusterInitResponse) api.Cluster {
 	return api.Cluster{
 		Cluster: m.GetCluster(), Node: m.GetNode(), Network: prefix(m.GetNetwork()), Subnet: prefix(m.GetSubnet()), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
-		IPv6Prefix: prefix(m.GetIpv6Prefix()),
+		IPv6Prefix: prefix(m.GetIpv6Prefix()), Changed: m != nil && !m.GetUnchanged(),
 	}
 }

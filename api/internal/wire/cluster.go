@@ -21,7 +21,7 @@ func ToJoinSpec(m *stellarv1.ClusterJoinRequest) api.JoinSpec {
 func FromJoined(j api.Joined) *stellarv1.ClusterJoinResponse {
 	return &stellarv1.ClusterJoinResponse{
 		Cluster: j.Cluster, Node: j.Node, Network: prefixText(j.Network), Subnet: prefixText(j.Subnet), Role: j.Role,
-		Warnings: Each(j.Warnings, text), Follows: j.Follows,
+		Warnings: Each(j.Warnings, text), Follows: j.Follows, Unchanged: !j.Changed,
 	}
 }
 
@@ -29,7 +29,7 @@ func FromJoined(j api.Joined) *stellarv1.ClusterJoinResponse {
 func ToJoined(m *stellarv1.ClusterJoinResponse) api.Joined {
 	return api.Joined{
 		Cluster: m.GetCluster(), Node: m.GetNode(), Network: prefix(m.GetNetwork()), Subnet: prefix(m.GetSubnet()), Role: m.GetRole(),
-		Warnings: m.GetWarnings(), Follows: m.GetFollows(),
+		Warnings: m.GetWarnings(), Follows: m.GetFollows(), Changed: m != nil && !m.GetUnchanged(),
 	}
 }
 

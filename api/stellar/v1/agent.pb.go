@@ -674,7 +674,9 @@ type ClusterInitResponse struct {
 	Subnet    string `protobuf:"bytes,4,opt,name=subnet,proto3" json:"subnet,omitempty"`
 	AllowFrom string `protobuf:"bytes,5,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	// Empty while IPv6 is off.
-	Ipv6Prefix    string `protobuf:"bytes,6,opt,name=ipv6_prefix,json=ipv6Prefix,proto3" json:"ipv6_prefix,omitempty"`
+	Ipv6Prefix string `protobuf:"bytes,6,opt,name=ipv6_prefix,json=ipv6Prefix,proto3" json:"ipv6_prefix,omitempty"`
+	// The cluster existed already. An older agent refuses a repeated request.
+	Unchanged     bool `protobuf:"varint,7,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -751,6 +753,13 @@ func (x *ClusterInitResponse) GetIpv6Prefix() string {
 	return ""
 }
 
+func (x *ClusterInitResponse) GetUnchanged() bool {
+	if x != nil {
+		return x.Unchanged
+	}
+	return false
+}
+
 var File_stellar_v1_agent_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_agent_proto_rawDesc = "" +
@@ -804,7 +813,7 @@ const file_stellar_v1_agent_proto_rawDesc = "" +
 	"allow_from\x18\x03 \x01(\tR\tallowFrom\x12\x12\n" +
 	"\x04ipv6\x18\x04 \x01(\bR\x04ipv6\x12\x1f\n" +
 	"\vipv6_prefix\x18\x05 \x01(\tR\n" +
-	"ipv6Prefix\"\xb5\x01\n" +
+	"ipv6Prefix\"\xd3\x01\n" +
 	"\x13ClusterInitResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -813,7 +822,8 @@ const file_stellar_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"allow_from\x18\x05 \x01(\tR\tallowFrom\x12\x1f\n" +
 	"\vipv6_prefix\x18\x06 \x01(\tR\n" +
-	"ipv6Prefix*h\n" +
+	"ipv6Prefix\x12\x1c\n" +
+	"\tunchanged\x18\a \x01(\bR\tunchanged*h\n" +
 	"\n" +
 	"CheckState\x12\x1b\n" +
 	"\x17CHECK_STATE_UNSPECIFIED\x10\x00\x12\x12\n" +

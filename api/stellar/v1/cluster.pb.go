@@ -106,7 +106,9 @@ type ClusterJoinResponse struct {
 	// What was done that the operator should know, e.g. host ranges reserved.
 	Warnings []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The node follows a server and is no member of Raft.
-	Follows       bool `protobuf:"varint,7,opt,name=follows,proto3" json:"follows,omitempty"`
+	Follows bool `protobuf:"varint,7,opt,name=follows,proto3" json:"follows,omitempty"`
+	// The node was a member already, and has stored nothing new. An older agent never sets this field.
+	Unchanged     bool `protobuf:"varint,8,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -186,6 +188,13 @@ func (x *ClusterJoinResponse) GetWarnings() []string {
 func (x *ClusterJoinResponse) GetFollows() bool {
 	if x != nil {
 		return x.Follows
+	}
+	return false
+}
+
+func (x *ClusterJoinResponse) GetUnchanged() bool {
+	if x != nil {
+		return x.Unchanged
 	}
 	return false
 }
@@ -997,7 +1006,7 @@ const file_stellar_v1_cluster_proto_rawDesc = "" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x18\n" +
 	"\areplace\x18\x03 \x01(\tR\areplace\x12\x16\n" +
-	"\x06follow\x18\x04 \x01(\bR\x06follow\"\xbf\x01\n" +
+	"\x06follow\x18\x04 \x01(\bR\x06follow\"\xdd\x01\n" +
 	"\x13ClusterJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -1005,7 +1014,8 @@ const file_stellar_v1_cluster_proto_rawDesc = "" +
 	"\x06subnet\x18\x04 \x01(\tR\x06subnet\x12\x12\n" +
 	"\x04role\x18\x05 \x01(\tR\x04role\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x18\n" +
-	"\afollows\x18\a \x01(\bR\afollows\"+\n" +
+	"\afollows\x18\a \x01(\bR\afollows\x12\x1c\n" +
+	"\tunchanged\x18\b \x01(\bR\tunchanged\"+\n" +
 	"\x13ClusterLeaveRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"E\n" +
 	"\x14ClusterLeaveResponse\x12-\n" +

@@ -145,12 +145,14 @@ func (b *Book) Resolved(id ipam.NodeID, addresses []netip.AddrPort) {
 }
 
 // Typed adds an address that an operator gave for a node. The caller must have verified the node's certificate at that
-// address. DNS names are stored unresolved.
-func (b *Book) Typed(id ipam.NodeID, candidate string, server bool) {
+// address. DNS names are stored unresolved. changed is false if the address was the most recent one already.
+func (b *Book) Typed(id ipam.NodeID, candidate string, server bool) (changed bool) {
 	b.update(id, func(e *entry) {
+		changed = slices.Index(e.Typed, candidate) != 0
 		typed := unique(append([]string{candidate}, e.Typed...))
 		e.Typed, e.Server = typed[:min(len(typed), MaxTyped)], server
 	})
+	return changed
 }
 
 // Forget drops the nodes for which gone returns true. The callback may call methods of the Book.

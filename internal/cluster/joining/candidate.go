@@ -14,9 +14,9 @@ import (
 
 // rememberTyped saves the address that the operator typed in `cluster join`, so that this node can dial the same member
 // there later. The address is stored locally and is not replicated.
-func (j *Joiner) rememberTyped(member pki.Identity, address string) error {
-	j.self.Book.Typed(member.Node, address, member.Role == pki.RoleServer)
-	return j.self.Book.Save()
+func (j *Joiner) rememberTyped(member pki.Identity, address string) (changed bool, err error) {
+	changed = j.self.Book.Typed(member.Node, address, member.Role == pki.RoleServer)
+	return changed, j.self.Book.Save()
 }
 
 // addCandidate handles `cluster join` on a node that is already a member. It identifies the member at s.Address and
@@ -44,25 +44,29 @@ func (j *Joiner) addCandidate(ctx context.Context, tokenCluster string, s api.Jo
 	other, err := port.Identify(ctx, s.Address)
 	switch {
 	case errors.Is(err, ipam.ErrNodeRemoved):
-		j.self.FenceRemoved() // The command can now reset the node, and join again.
+		if !j.self.IsRouter() { // A router joins again without a reset.
+			j.self.FenceRemoved() // The command can now reset the node, and join again.
+		}
 		return api.Joined{}, membership.RemovedRefusal()
 	case other.Node == j.id.ID:
-		return api.Joined{}, api.Errorf(api.CodeConflict, "%w, and %s is this node's own address", errHasCluster.Err, s.Address).
+		return api.Joined{}, api.Errorf(api.CodeConflict, "%w, and %s is this node's own address", ErrHasCluster.Err, s.Address).
 			WithHint("type the command on the machine that is to join")
 	case other.Node != "":
 		if err != nil {
 			out.Warnings = append(out.Warnings, err.Error())
 		}
 	case errors.Is(err, pki.ErrUntrusted), errors.Is(err, pki.ErrOtherCluster):
-		return api.Joined{}, fmt.Errorf("%w, and the node at %s belongs to a different cluster", errHasCluster, s.Address)
+		return api.Joined{}, fmt.Errorf("%w, and the node at %s belongs to a different cluster", ErrHasCluster, s.Address)
 	default:
 		return api.Joined{}, api.Errorf(api.CodeUnreachable, "no member of this node's cluster answers: %w", err)
 	}
-	if err := j.rememberTyped(other, s.Address); err != nil {
+	if out.Changed, err = j.rememberTyped(other, s.Address); err != nil {
 		return api.Joined{}, err
 	}
-	j.log.Info("added an address of a member", "node", other.Name, "address", s.Address)
-	out.Warnings = append(out.Warnings, fmt.Sprintf("this node is a member already; it now dials %s at %s too", other.Name, s.Address))
+	if out.Changed {
+		j.log.Info("added an address of a member", "node", other.Name, "address", s.Address)
+		out.Warnings = append(out.Warnings, fmt.Sprintf("this node is a member already; it now dials %s at %s too", other.Name, s.Address))
+	}
 	if h, ok := j.self.Remembered(); ok {
 		out.Network, out.Subnet = h.Network.Prefix, h.Subnet.Prefix
 	}

@@ -60,7 +60,7 @@ func (j *Joiner) freeRangeHint(s api.ClusterSpec, uses []inuse.Use) string {
 		return "choose another range: stellar cluster init --network PREFIX"
 	}
 	out := fmt.Sprintf("choose a free range: stellar cluster init --network %s", free)
-	if s.SubnetPrefix != defaultSubnetBits && s.SubnetPrefix > free.Bits() {
+	if s.SubnetPrefix != api.DefaultSubnetPrefix && s.SubnetPrefix > free.Bits() {
 		out += fmt.Sprintf(" --subnet-prefix %d", s.SubnetPrefix)
 	}
 	return out
@@ -69,27 +69,29 @@ func (j *Joiner) freeRangeHint(s api.ClusterSpec, uses []inuse.Use) string {
 // Unattended returns the cluster configuration for `stellar agent --init`. It selects the default address range, or a
 // free range if the default conflicts with this host.
 func (j *Joiner) Unattended() api.ClusterSpec {
-	uses := j.host.InUse(defaultNetwork)
+	uses := j.host.InUse(api.DefaultClusterNetwork)
 	ranges := hostRanges(j.host, j.log)
-	cut := inuse.Present(inuse.Cut(uses, defaultNetwork))
-	covers := slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Bits() <= defaultNetwork.Bits() && p.Overlaps(defaultNetwork) })
+	cut := inuse.Present(inuse.Cut(uses, api.DefaultClusterNetwork))
+	covers := slices.ContainsFunc(ranges, func(p netip.Prefix) bool {
+		return p.Bits() <= api.DefaultClusterNetwork.Bits() && p.Overlaps(api.DefaultClusterNetwork)
+	})
 	free := inuse.Free(ranges, uses)
 	if len(cut) == 0 && !covers || !free.IsValid() {
 		return api.ClusterSpec{}
 	}
-	j.log.Warn("the default range is in use: the cluster gets another range", "default", defaultNetwork, "network", free, "used", inuse.Text(cut))
+	j.log.Warn("the default range is in use: the cluster gets another range", "default", api.DefaultClusterNetwork, "network", free, "used", inuse.Text(cut))
 	return api.ClusterSpec{Network: free}
 }
 
 // DefaultRangeShared returns a message that describes another user of the default address range on the host, or "" if
 // none is known.
 func DefaultRangeShared(host Host) string {
-	used, _ := host.Ranges(defaultNetwork) // Init reports the error
+	used, _ := host.Ranges(api.DefaultClusterNetwork) // Init reports the error
 	switch {
-	case slices.ContainsFunc(host.DockerPools(), defaultNetwork.Overlaps):
-		return fmt.Sprintf("Docker takes its networks from the default range %s, too", defaultNetwork)
+	case slices.ContainsFunc(host.DockerPools(), api.DefaultClusterNetwork.Overlaps):
+		return fmt.Sprintf("Docker takes its networks from the default range %s, too", api.DefaultClusterNetwork)
 	case len(used) > 0:
-		return fmt.Sprintf("this host uses %s (%s), which overlaps the default range %s", used[0].Prefix, used[0].Device, defaultNetwork)
+		return fmt.Sprintf("this host uses %s (%s), which overlaps the default range %s", used[0].Prefix, used[0].Device, api.DefaultClusterNetwork)
 	}
 	return ""
 }

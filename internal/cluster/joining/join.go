@@ -150,7 +150,7 @@ func (j *Joiner) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec)
 
 // joined converts the server's answer into the result that is shown to the operator.
 func (j *Joiner) joined(answer peerapi.JoinAnswer, server string) api.Joined {
-	out := api.Joined{Cluster: answer.Cluster, Node: j.id.Name, Network: answer.NetworkPrefix, Subnet: answer.Subnet, Role: answer.Role, Warnings: []string{}}
+	out := api.Joined{Cluster: answer.Cluster, Node: j.id.Name, Network: answer.NetworkPrefix, Subnet: answer.Subnet, Role: answer.Role, Warnings: []string{}, Changed: true}
 	own := j.self.Advertised()
 	if answer.Hidden && expectsInbound(own.Addr(), j.self.Config().Advertise, server) {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("this node joins with the role node, because the server cannot connect to %s; check this machine's firewall", own))
@@ -196,7 +196,7 @@ func (j *Joiner) requestJoin(ctx context.Context, tls *pki.Store, request func(p
 	if err := failpoint.Err(failpoint.JoinAnswered); err != nil {
 		return answer, err
 	}
-	if err := j.rememberTyped(*server.Load(), s.Address); err != nil {
+	if _, err := j.rememberTyped(*server.Load(), s.Address); err != nil {
 		return answer, err
 	}
 	ca, err := x509.ParseCertificate(answer.CA)

@@ -57,12 +57,6 @@ func NewJoiner(self *membership.Self, host Host) *Joiner {
 	return &Joiner{self: self, host: host, id: self.Identity(), log: self.Logger()}
 }
 
-// The default address plan allows 1,024 nodes with 1,022 addresses each.
-var (
-	defaultNetwork    = netip.MustParsePrefix("172.16.0.0/12")
-	defaultSubnetBits = 22
-)
-
 // Init creates a one-node cluster in the data directory, and fails if a cluster exists. A crash leaves either a
 // complete cluster or none.
 func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
@@ -80,10 +74,10 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	}
 	chosen := s.Network.IsValid()
 	if !chosen {
-		s.Network = defaultNetwork
+		s.Network = api.DefaultClusterNetwork
 	}
 	if s.SubnetPrefix == 0 {
-		s.SubnetPrefix = defaultSubnetBits
+		s.SubnetPrefix = api.DefaultSubnetPrefix
 	}
 	if err := ipam.ValidatePlan(s.Network, s.SubnetPrefix); err != nil {
 		return err
@@ -123,7 +117,7 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	}
 	err = raftstore.Init(ctx, cfg, env)
 	if errors.Is(err, raftstore.ErrExists) {
-		return errHasCluster
+		return ErrHasCluster
 	}
 	if err != nil {
 		return fmt.Errorf("create cluster: %w", err)
@@ -161,7 +155,8 @@ func (j *Joiner) reserveHostRanges(s api.ClusterSpec) ([]ipam.Command, error) {
 	return out, nil
 }
 
-var errHasCluster = api.Errorf(api.CodeConflict, "%w", ipam.ErrorFromCode(ipam.ErrorCode(ipam.ErrAlreadyInitialized), "this node already belongs to a cluster")).
+// ErrHasCluster is returned when a member is asked to create a cluster, or to join another one.
+var ErrHasCluster = api.Errorf(api.CodeConflict, "%w", ipam.ErrorFromCode(ipam.ErrorCode(ipam.ErrAlreadyInitialized), "this node already belongs to a cluster")).
 	WithHint("to join or create another, leave it first: `stellar cluster leave`")
 
 func (j *Joiner) isRemoved() bool { return errors.Is(j.self.Fenced(), membership.ErrRemoved) }
@@ -171,5 +166,5 @@ func (j *Joiner) refuseSecondCluster() error {
 	if j.isRemoved() {
 		return membership.RemovedRefusal()
 	}
-	return errHasCluster
+	return ErrHasCluster
 }

@@ -44,6 +44,12 @@ func (j *Joiner) joinAsRouter(ctx context.Context, token pki.Token, s api.JoinSp
 		request = tls.Request
 	}
 	answer, err := j.requestJoin(ctx, tls, request, token, s, nil)
+	if api.CodeOf(err) == api.CodeDenied && j.self.HasCluster() {
+		// The command may be a repetition with a spent token. A router that is still a member needs no token.
+		if joined, err := j.addCandidate(ctx, token.Cluster, s); err == nil {
+			return joined, nil
+		}
+	}
 	if err != nil {
 		return api.Joined{}, err
 	}

@@ -112,10 +112,10 @@ exit 1`
 
 // Configure sets node-name and advertise in the machine's configuration, skipping empty values. It restarts the agent
 // if the file changed. Call Facts.CheckName first.
-func (m Machine) Configure(ctx context.Context, f Facts, name, advertise string) error {
+func (m Machine) Configure(ctx context.Context, f Facts, name, advertise string) (changed bool, err error) {
 	old, err := m.Run(ctx, `[ ! -e "$1" ] || cat "$1"`, "/"+configFile)
 	if err != nil {
-		return fmt.Errorf("read the configuration of %s: %w", f.Host, err)
+		return false, fmt.Errorf("read the configuration of %s: %w", f.Host, err)
 	}
 	text := old
 	for _, s := range [][2]string{{"node-name", name}, {"advertise", advertise}} {
@@ -123,14 +123,14 @@ func (m Machine) Configure(ctx context.Context, f Facts, name, advertise string)
 			continue
 		}
 		if text, err = config.Set(text, s[0], s[1]); err != nil {
-			return api.Errorf(api.CodeConflict, "change the configuration of %s: %w", f.Host, err).WithHint("on that machine: `stellar agent config validate`")
+			return false, api.Errorf(api.CodeConflict, "change the configuration of %s: %w", f.Host, err).WithHint("on that machine: `stellar agent config validate`")
 		}
 	}
 	if text == old {
-		return nil
+		return false, nil
 	}
 	if !f.hasInit() {
-		return api.Errorf(api.CodeConflict, "cannot restart the agent on %s with a new configuration: neither systemd nor OpenRC is running", f.Host).
+		return false, api.Errorf(api.CodeConflict, "cannot restart the agent on %s with a new configuration: neither systemd nor OpenRC is running", f.Host).
 			WithHint("set node-name and advertise there with `stellar agent config set`, restart the agent, and repeat the command")
 	}
 	renamed := ""
@@ -138,7 +138,7 @@ func (m Machine) Configure(ctx context.Context, f Facts, name, advertise string)
 		renamed = "yes"
 	}
 	if _, err := m.Run(ctx, reconfigure, text, renamed); err != nil {
-		return fmt.Errorf("restart the agent on %s with the new configuration: %w", f.Host, err)
+		return false, fmt.Errorf("restart the agent on %s with the new configuration: %w", f.Host, err)
 	}
-	return nil
+	return true, nil
 }

@@ -61,8 +61,10 @@ func TestAgentIsManagedByTheRunningInitSystem(t *testing.T) {
 			if err := m.StartAgent(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if err := m.Configure(t.Context(), facts, "db", ""); err != nil {
-				t.Fatal(err)
+			for _, want := range []bool{true, false} {
+				if changed, err := m.Configure(t.Context(), facts, "db", ""); err != nil || changed != want {
+					t.Fatalf("Configure returns %t, %v; want %t", changed, err, want)
+				}
 			}
 			calls, err := m.Run(t.Context(), `grep -q '^node-name = .db.' /etc/stellar/config.toml; cat /run/calls`)
 			if want := tt.start + tt.stop + tt.start; err != nil || calls != want {
@@ -74,7 +76,7 @@ func TestAgentIsManagedByTheRunningInitSystem(t *testing.T) {
 
 func TestConfigureNeedsAnInitSystem(t *testing.T) {
 	m, _ := dialServer(t)
-	err := m.Configure(t.Context(), Facts{Host: "remote", Running: true}, "db", "")
+	_, err := m.Configure(t.Context(), Facts{Host: "remote", Running: true}, "db", "")
 	wantError(t, "configure", err, "neither systemd nor OpenRC")
 	if _, err := m.Run(t.Context(), `test ! -e /etc/stellar/config.toml`); err != nil {
 		t.Errorf("the configuration was written: %v", err)

@@ -162,7 +162,8 @@ func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (e
 func (p *Parts) place(ctx context.Context, c *ipam.CreateNetwork) error {
 	var used []netip.Prefix
 	hosts := p.RangesInUse(ctx)
-	if err := refuseHostRange(hosts, c.Prefix); err != nil {
+	// The hosts use an existing network's own prefix, for example on Docker's bridge.
+	if err := refuseHostRange(hosts, c.Prefix); err != nil && !p.hasNetwork(c.Name) {
 		return api.Errorf(api.CodeConflict, "%w", err).WithHint("omit --subnet to get a free range")
 	}
 	for r := range hosts {

@@ -51,7 +51,7 @@ const (
 
 // ClusterClient is a client for the stellar.v1.Cluster service.
 type ClusterClient interface {
-	// Join makes this node, which has no cluster, a member of one. It answers when
+	// Join makes this node a member of a cluster, and may be repeated. It answers when
 	// the node holds its subnet.
 	Join(context.Context, *v1.ClusterJoinRequest) (*v1.ClusterJoinResponse, error)
 	// Leave ends the membership of this node for good. Refused while endpoints run,
@@ -200,7 +200,7 @@ func (c *clusterClient) Settings(ctx context.Context, req *v1.ClusterSettingsReq
 
 // ClusterHandler is an implementation of the stellar.v1.Cluster service.
 type ClusterHandler interface {
-	// Join makes this node, which has no cluster, a member of one. It answers when
+	// Join makes this node a member of a cluster, and may be repeated. It answers when
 	// the node holds its subnet.
 	Join(context.Context, *v1.ClusterJoinRequest) (*v1.ClusterJoinResponse, error)
 	// Leave ends the membership of this node for good. Refused while endpoints run,
