@@ -52,7 +52,7 @@ type Config struct {
 	LastMTU int
 	// OnMTU, if set, is called with the MTU of the default route's interface each time that MTU is read. Calls may be concurrent.
 	OnMTU func(mtu int)
-	// ProbePort is the TCP port at which the host resets other nodes' probes from the tunnel; 0: none.
+	// ProbePort is the TCP port at which the host resets other nodes' liveness probes; 0: none.
 	ProbePort uint16
 
 	// Masquerade lets packets from this subnet to outside the network leave
