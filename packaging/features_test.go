@@ -49,6 +49,7 @@ func TestFeaturesUnderUnits(t *testing.T) {
 	a.says("stellar-wg", "ip", "route", "get", "172.16.4.2")
 	a.fetches("client", "web")
 	a.fetches("reader", "db")
+	a.namesJobs()
 	a.says(outsideAddr, inContainer("client", "nslookup", "-type=a", "www.example.test.")...)
 	a.says("NXDOMAIN", inContainer("reader", "nslookup", "-type=a", "www.example.test.")...)
 	a.run("stellar", "network", "allow", "default", "vault", "--port", "tcp/80")
@@ -97,6 +98,16 @@ func TestFeaturesUnderUnits(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// namesJobs checks that the agent may set a container's host name, and that the machine keeps its own.
+func (b *bed) namesJobs() {
+	b.t.Helper()
+	machine := b.run("hostname")
+	b.says("job.default.stellar.internal", "ctr", "run", "--rm", "--label", "stellar.io/network=true", webImage, "job", "busybox", "hostname", "-f")
+	if now := b.run("hostname"); now != machine {
+		b.t.Errorf("the machine's host name was %q, and is %q", machine, now)
 	}
 }
 

@@ -136,7 +136,7 @@ func bite(t *testing.T, tool, restrictions string) {
 	dir := t.TempDir()
 	const writable = `test -w "$0"` // asks the kernel, and writes nothing to this machine
 	for _, refused := range [][]string{
-		{"unshare", "--uts", "true"},
+		{"unshare", "--ipc", "true"},
 		{"mknod", filepath.Join(dir, "null"), "c", "1", "3"},
 		{"mkfifo", filepath.Join(dir, "fifo")},
 		{"sh", "-c", writable, "/proc/sys/kernel/core_pattern"},
@@ -151,6 +151,7 @@ func bite(t *testing.T, tool, restrictions string) {
 	}
 	for _, allowed := range [][]string{
 		{"sh", "-c", writable, "/proc/sys/net/ipv4/ip_forward"},
+		{"unshare", "--uts", "hostname", "web"},
 		{"touch", filepath.Join(dir, "file")},
 		{"chrt", "--reset-on-fork", "--fifo", "1", "true"},
 	} {
