@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/base/config"
@@ -75,7 +76,38 @@ func TestContainersReachNoAgent(t *testing.T) {
 					}
 				}
 			}
+			checkMetricsAtLANAddress(nodes)
 		})
+	}
+}
+
+// checkMetricsAtLANAddress restarts the agents with their LAN addresses as metrics-listen. Each node's container "web"
+// then reads the metrics of all nodes, and still reaches no node-to-node port.
+func checkMetricsAtLANAddress(nodes []*node) {
+	lanAddress := func(n *node) string { return strings.TrimSuffix(n.address(), ":9640") }
+	for _, n := range nodes {
+		if err := n.stopAgent(syscall.SIGTERM); err != nil {
+			n.t.Fatal(err)
+		}
+		n.startAgent("--listen", "0.0.0.0:9640", "--advertise", n.address(), "--metrics-listen", lanAddress(n)+":9642")
+	}
+	for _, n := range nodes {
+		for _, host := range nodes {
+			n.eventually("a container reads the metrics of "+host.name, func() error {
+				out, err := n.exec("web", "timeout", "5", "wget", "-qO-", "http://"+lanAddress(host)+":9642/metrics")
+				if err != nil || !strings.Contains(out, "# TYPE stellar_") {
+					return fmt.Errorf("got %.200q: %w", out, err)
+				}
+				return nil
+			})
+		}
+		script := "true"
+		for _, host := range nodes {
+			script += fmt.Sprintf("; { nc -w 2 %[1]s 9640 -e true 2>/dev/null && echo %[1]s; } & true", lanAddress(host))
+		}
+		if out, err := n.exec("web", "sh", "-c", script+"; wait"); err != nil || strings.TrimSpace(out) != "" {
+			n.t.Errorf("%s: a container reaches port 9640 of\n%s%v", n.name, out, err)
+		}
 	}
 }
 

@@ -62,7 +62,7 @@ func (n *Node) serve(ctx context.Context, g *errgroup.Group) (err error) {
 	return nil
 }
 
-// agentPorts are what the agent listens on for TCP: no container's business.
+// agentPorts returns the agent's TCP listeners. See guardedPorts for those that containers must not reach.
 func (n *Node) agentPorts() (ports []netip.AddrPort) {
 	c := n.opts.Config
 	for _, p := range []netip.AddrPort{n.ListenAddress(), c.MetricsListen, c.Web.Listen} {

@@ -125,7 +125,7 @@ func (p *parts) applied(deltas []ipam.Delta) {
 }
 
 // othersPorts are the node-to-node ports of the other members and, where metrics
-// are served to the network, those at the port that they have here: at the address
+// are served at a wildcard address, those at the port that they have here: at the address
 // that is known, and at any.
 func othersPorts(s *ipam.State, own ipam.NodeID, c config.Config) (ports []netip.AddrPort) {
 	add := func(a netip.Addr, port uint16) {
@@ -140,8 +140,8 @@ func othersPorts(s *ipam.State, own ipam.NodeID, c config.Config) (ports []netip
 		if f, _ := s.Facts(node.ID); f.Link.IsValid() {
 			add(f.Link, at.Port())
 		}
-		if m := c.MetricsListen; m.IsValid() && !m.Addr().IsLoopback() {
-			add(at.Addr(), m.Port())
+		if port, isGuarded := guardedMetricsPort(c); isGuarded {
+			add(at.Addr(), port)
 		}
 	}
 	return ports
@@ -165,8 +165,8 @@ func (n *Node) candidatePorts(p *parts) (ports []netip.AddrPort) {
 		}
 		for _, addr := range p.Endpoints(member.ID) {
 			ports = append(ports, netip.AddrPortFrom(addr, published.Port()))
-			if m := n.opts.Config.MetricsListen; m.IsValid() && !m.Addr().IsLoopback() {
-				ports = append(ports, netip.AddrPortFrom(addr, m.Port()))
+			if port, isGuarded := guardedMetricsPort(n.opts.Config); isGuarded {
+				ports = append(ports, netip.AddrPortFrom(addr, port))
 			}
 		}
 	}

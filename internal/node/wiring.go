@@ -34,7 +34,7 @@ func (n *Node) netConfig(p *parts) netsetup.Config {
 		Mode: p.Subnet.Mode, MTU: n.opts.Config.MTU, Bridge: n.opts.Config.Bridge, Masquerade: n.opts.Config.Masquerade,
 		FastPath:      n.opts.Config.FastPath,
 		DNS:           n.opts.Config.DNS.Enabled,
-		AgentPorts:    n.agentPorts(),
+		AgentPorts:    n.guardedPorts(),
 		Logger:        n.log,
 		ForbiddenPIDs: func() []int { return []int{p.Containerd.ServerPID()} },
 		OnIPv6Status:  p.ipv6Changed,
