@@ -18,6 +18,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/testx"
 )
 
 // asker asks the DNS server of a node from inside a container, by one socket.
@@ -232,6 +233,7 @@ func TestServices(t *testing.T) {
 		t.Fatal(err)
 	}
 	asks.becomes(web)
+	checkHTTPProbeAndNamedPorts(a, b, asks)
 
 	b.cli("dns", "set", "Printer", "192.0.2.77", "192.0.2.78")
 	asks.becomes("printer"+inDefault, "192.0.2.77", "192.0.2.78")
@@ -239,6 +241,48 @@ func TestServices(t *testing.T) {
 	asks.becomes("alias.stellar.internal", alone.Address)
 	b.cli("dns", "rm", "printer.stellar.internal")
 	asks.becomes("printer" + inDefault)
+}
+
+// checkHTTPProbeAndNamedPorts starts a container on b, and asks for its names on a.
+func checkHTTPProbeAndNamedPorts(a, b *node, asks *asker) {
+	t, id, bad := a.t, unique("standby"), unique("bad")
+	standby := b.start(id, "service", "db", "aliases", "members", "ready", "http:8008/primary", "ports", "sql:5432,gossip:7946/udp")
+	shows := func(want string, args ...string) {
+		t.Helper()
+		a.eventually(fmt.Sprintf("%q shows %q", args, want), func() error {
+			if out := a.cli(args...); !strings.Contains(out, want) {
+				return fmt.Errorf("got\n%s", out)
+			}
+			return nil
+		})
+	}
+	run := func(args ...string) {
+		t.Helper()
+		if out, err := b.exec(id, args...); err != nil {
+			t.Fatalf("%q: %v\n%s", args, err, out)
+		}
+	}
+	shows("not ready: port 8008 refuses connections", "ps", "-A", "-o", "wide")
+	run("httpd", "-p", "8008", "-h", "/tmp")
+	shows("not ready: GET /primary at port 8008 returns status 404", "ps", "-A", "-o", "wide")
+	asks.becomes("members"+inDefault, standby.Address)
+	asks.becomes(id+inDefault, standby.Address)
+	asks.becomes("db" + inDefault)
+	shows(" 7946 ", "dns", "query", "_gossip._udp.members", "SRV")
+
+	run("touch", "/tmp/primary")
+	t.Logf("its HTTP probe passes: answered after %s", asks.becomes("db"+inDefault, standby.Address))
+	shows(" 5432 ", "dns", "query", "_sql._tcp.db", "SRV")
+	if got, _ := a.run("dns", "query", "_ldap._tcp.db", "SRV"); strings.Contains(got, " 8008 ") {
+		t.Errorf("an undeclared name gets the probe's port:\n%s", got)
+	}
+	run("rm", "/tmp/primary")
+	asks.becomes("db" + inDefault)
+
+	b.runContainer(testx.Run{ID: bad, Labels: networked("ready", "http://localhost/healthz")})
+	if e := b.await(bad, "rejected"); !strings.Contains(e.Reason, "is not tcp:PORT or http:PORT/PATH") {
+		t.Errorf("a bad probe is rejected with %q", e.Reason)
+	}
 }
 
 // inside calls f in the network namespace of a process.

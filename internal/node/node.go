@@ -265,7 +265,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	offers := n.newAnnouncer(p)
 	p.DockerHealth = dockerstate.NewHealthWatcher(n.opts.Config.Docker.Address, offers.Changed)
 	p.offers.Store(offers)
-	p.LocalNames = offers.Local
+	p.LocalNames, p.DNSNotice = offers.Local, offers.Notice
 	p.relays = feeder.NewRelayKeeper(control.SocketOf(n.opts.Config.SocketPath()), n.log)
 	p.relays.AllowSlowServer(n.opts.Config.Hold.Deadline.Duration) // A container may wait that long for its names.
 	p.names.Store(n.newNames(p))

@@ -44,6 +44,8 @@ type Parts struct {
 	DockerConnections func() map[string]string
 	// LocalNames returns the names of this node's containers, or nil while they are unknown.
 	LocalNames func() *zone.Local
+	// DNSNotice explains why DNS does not answer as an endpoint's labels ask, or returns "". See feeder.Announcer.Notice.
+	DNSNotice func(ipam.Owner, netip.Addr) string
 }
 
 // Ready returns the node's components, or an error that explains why the node is still starting.

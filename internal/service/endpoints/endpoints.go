@@ -41,7 +41,7 @@ func (b *Backend) Endpoints(context.Context) ([]api.Endpoint, error) {
 	list := p.Agent.Endpoints()
 	out := make([]api.Endpoint, 0, len(list))
 	for _, e := range list {
-		out = append(out, Describe(b.Name, e))
+		out = append(out, b.describeWithNotice(p, e))
 	}
 	return out, nil
 }
@@ -67,6 +67,18 @@ func whySilent(err error) string {
 		return "its agent does not answer"
 	}
 	return err.Error()
+}
+
+// describeWithNotice is like Describe, but the reason also says why the container is not ready.
+func (b *Backend) describeWithNotice(p *service.Parts, e agent.Endpoint) api.Endpoint {
+	out := Describe(b.Name, e)
+	switch notice := p.DNSNotice(e.Owner, e.Address); {
+	case out.Reason == "":
+		out.Reason = notice
+	case notice != "":
+		out.Reason += "; " + notice
+	}
+	return out
 }
 
 // Describe returns an endpoint of a node as the API has it.
@@ -117,7 +129,7 @@ func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.Endpoint
 	}
 	n := p.Networks.Of(e.Address)
 	d := api.EndpointDetail{
-		Endpoint: Describe(b.Name, e), Created: e.Created, PID: e.PID, NetNS: e.NetNS, Subnet: n.Subnet.Prefix, Gateway: n.Gateway(),
+		Endpoint: b.describeWithNotice(p, e), Created: e.Created, PID: e.PID, NetNS: e.NetNS, Subnet: n.Subnet.Prefix, Gateway: n.Gateway(),
 		DefaultRoute: e.DefaultRoute, MTU: e.MTU, Hostname: e.Hostname, Strict: e.Strict,
 		ResolvConf: string(e.ResolvConf.State), ResolvConfReason: e.ResolvConf.Reason,
 	}

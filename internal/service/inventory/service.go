@@ -98,7 +98,7 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 		}
 		items = append(items, api.ServiceInstance{
 			Project: c.Project, Service: c.Service, Name: c.Name, Namespace: c.Namespace, Container: c.ID,
-			State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: c.Reason, Copy: copyOf(c, projects, placements),
+			State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: s.reasonOf(c), Copy: copyOf(c, projects, placements),
 			Networks: c.Networks, PlainEngine: c.PlainEngine, Stateless: c.Stateless,
 			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: forwardedTo(c, p.Subnet.Node, directory),
 		})
@@ -115,6 +115,15 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 		s.inDocker[i].Node, s.inDocker[i].Local = inv.node, true
 	}
 	return items, s.inDocker
+}
+
+// reasonOf returns the reason of a container's state, or else why the container is not ready.
+func (s *scan) reasonOf(c Container) string {
+	reason := c.Reason
+	for _, e := range s.endpoints[c.Key] {
+		reason = cmp.Or(reason, s.DNSNotice(e.Owner, e.Address))
+	}
+	return reason
 }
 
 func copyOf(c Container, saved record.File, placements []api.Placement) api.ServiceCopy {
