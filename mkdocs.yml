@@ -85,7 +85,6 @@ nav:
           - Timers: internals/timers.md
           - Benchmarks: internals/benchmarks.md
           - Tests of promises: internals/promise-tests.md
-      - Upgrades from earlier commits: internals/upgrades.md
       - Decisions:
           - Overview: adr/index.md
           - Why not …: adr/why-not.md

@@ -5,7 +5,6 @@ package integration
 import (
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -47,7 +46,7 @@ func TestDocker(t *testing.T) {
 	b.dockerRestarts(daemon)
 }
 
-// enableDocker takes the manual's one step, which `stellar check` asks for.
+// enableDocker takes the one step that `stellar check` asks for.
 func (b *engineBed) enableDocker() {
 	id := b.serve("early", annotated, "--network", "none")
 	b.serve("plain")
@@ -55,15 +54,11 @@ func (b *engineBed) enableDocker() {
 	if !strings.Contains(out, "the Docker container early asks for a network") || strings.Contains(out, "plain") {
 		b.t.Errorf("check while moby is ignored:\n%s", out)
 	}
-	page, err := os.ReadFile("../docs/internals/upgrades.md")
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	step := regexp.MustCompile(`(?m)^sudo stellar (agent config set containerd\..*)$`).FindSubmatch(page)
+	step := regexp.MustCompile(`stellar (agent config set containerd\.\S+ [\w.,]+)`).FindStringSubmatch(out)
 	if step == nil {
-		b.t.Fatal("docs/internals/upgrades.md has no command that changes the configuration")
+		b.t.Fatalf("check prints no command that changes the configuration:\n%s", out)
 	}
-	b.cli(append(strings.Fields(string(step[1])), "--config", b.flags[1])...)
+	b.cli(append(strings.Fields(step[1]), "--config", b.flags[1])...)
 	b.restartAgent()
 	b.await("moby/"+id, "attached")
 	b.calls("early", "db", "db")

@@ -265,18 +265,18 @@ func TestDecisionsAreRecorded(t *testing.T) {
 func TestManualNamesNoRelease(t *testing.T) {
 	t.Parallel()
 	all := documents(t)
-	const upgrades = "docs/internals/upgrades.md"
-	releases := regexp.MustCompile(`(?m)^## .*\b([0-9a-f]{7})[0-9a-f]*\b`).FindAllStringSubmatch(strings.Join(all[upgrades].lines, "\n"), -1)
-	if len(releases) < 4 {
-		t.Fatalf("the headings of %s name %d commits", upgrades, len(releases))
+	// The table of levels in CONTRIBUTING.md names the commits.
+	releases := regexp.MustCompile(`(?m)(?:^\| \d+ \||,) ([0-9a-f]{7})[0-9a-f]?\b`).FindAllStringSubmatch(strings.Join(all["CONTRIBUTING.md"].lines, "\n"), -1)
+	if len(releases) < 8 {
+		t.Fatalf("CONTRIBUTING.md names %d commits", len(releases))
 	}
 	for path, d := range all {
-		if path == upgrades || path == "CONTRIBUTING.md" {
+		if path == "CHANGELOG.md" || path == "CONTRIBUTING.md" {
 			continue
 		}
 		for _, line := range slices.Concat(d.lines, d.fenced) {
 			if slices.ContainsFunc(releases, func(release []string) bool { return strings.Contains(line, release[1]) }) {
-				t.Errorf("%s names a release; move this to %s: %s", path, upgrades, line)
+				t.Errorf("%s names a release; move this to CHANGELOG.md: %s", path, line)
 			}
 		}
 	}
