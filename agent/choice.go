@@ -94,7 +94,7 @@ func chosen(c *events.Container) choice {
 func dockerChoice(c *events.Container) choice {
 	d := c.Docker
 	ch := choice{
-		Docker: d, UserRoot: c.UserRoot, OwnResolver: d.OwnServers || len(d.Servers) > 0, networkOf: d.NetworkOf,
+		Docker: d, UserRoot: c.UserRoot, OwnResolver: len(d.Servers) > 0, networkOf: d.NetworkOf,
 		declined:         cmp.Or(labels.OfUser(c, labels.Trust{Prior: true}, labels.DNS), c.Annotations[labels.DNS]) == "false",
 		ClientResolvConf: d.ResolvConf, ClientHosts: d.Hosts && !d.Networked && d.NetworkOf == "",
 	}

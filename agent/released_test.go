@@ -6,9 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // TestReleasedRequests: the ports that 2bc412c stored for `endpoint attach --publish` load.
@@ -68,20 +66,5 @@ func TestReleasedHistory(t *testing.T) {
 	}
 	if got := h.last(identity{"default", "staging", "web"}); got.Addr.String() != "10.99.8.2" || got.Owner.Interface != "eth1" {
 		t.Errorf("the last address of web = %+v", got)
-	}
-}
-
-// TestReleasedOwnServers checks that either field marks the user's choice of name servers: a program
-// written against 6624efa2 sets only OwnServers, and one written against 690196b6 sets only Servers.
-func TestReleasedOwnServers(t *testing.T) {
-	t.Parallel()
-	for docker, want := range map[*dockerstate.Container]bool{
-		{}:                                false,
-		{OwnServers: true}:                true,
-		{Servers: []string{"192.0.2.53"}}: true,
-	} {
-		if got := dockerChoice(&events.Container{Docker: docker}).OwnResolver; got != want {
-			t.Errorf("%+v: OwnResolver = %t, want %t", docker, got, want)
-		}
 	}
 }

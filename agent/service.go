@@ -7,23 +7,14 @@ import (
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
-// servicePlacer detects compose containers that run on the wrong node. It is an optional interface of Config.Networks.
-// Without this interface, the agent publishes the DNS names of every compose container.
-type servicePlacer interface {
-	// PlaceService decides whether a container belongs on this node. Any verdict except workload.Placed is provisional:
-	// the agent asks again after the next call of Agent.NetworksChanged.
-	PlaceService(workload.Container) workload.Verdict
-}
-
 // hideIfStray removes the container's DNS names if the container is a stray copy, and reports whether it is one. The
 // names are cleared in list, which holds the container's configuration for each network.
 //
 // A stray copy duplicates a compose service that is assigned to another node. An example is a second database with its
 // own empty volume. Clients must not reach such a copy through DNS or a forwarded port.
 func (in *inspector) hideIfStray(c *events.Container, list []membership) (stray bool) {
-	placer, ok := in.agent.cfg.Networks.(servicePlacer)
 	project, service := composeServiceOf(c, labels.Trust{Prior: in.c.initial.prior})
-	if !ok || project == "" || service == "" {
+	if project == "" || service == "" {
 		return false
 	}
 	// A Docker container always counts as started, because Docker registers a container with containerd only at its
@@ -35,7 +26,7 @@ func (in *inspector) hideIfStray(c *events.Container, list []membership) (stray 
 	// Agent.NetworksChanged queues every container that has the unplaced flag. Set the flag before calling
 	// PlaceService, so that the container is inspected again if the service moves to another node during the call.
 	in.setUnplaced(true)
-	verdict := placer.PlaceService(w)
+	verdict := in.agent.cfg.Networks.PlaceService(w)
 	in.setUnplaced(verdict != workload.Placed)
 	if verdict != workload.Stray {
 		return false

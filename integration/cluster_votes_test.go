@@ -112,22 +112,20 @@ func TestFiveVotersAfterUpgrade(t *testing.T) {
 	five, a, spare := nodes[:5], nodes[0], nodes[5]
 	form(five)
 	allVote(t, five)
-	for i, n := range five {
+	// An agent of that commit must not run beside today's, so the upgrade takes one step.
+	for _, n := range five {
 		if err := n.stopAgent(syscall.SIGTERM); err != nil {
 			t.Errorf("%s: %v", n.name, err)
 		}
-		n.build = ""
-		n.returns()
-		awaitVoters(t, five)
-		if i > 0 {
-			continue
-		}
-		for _, verb := range []string{"demote", "promote"} {
-			if p := decodeOutput[listedPeer](t, a.cli("raft", verb, "e", "-o", "json")); !strings.Contains(p.Warning, "not kept") {
-				t.Errorf("%s beside older members: %+v", verb, p)
-			}
-		}
 	}
+	for _, n := range five {
+		n.build = ""
+		n.startAgent()
+	}
+	for _, n := range five {
+		n.awaitReady()
+	}
+	awaitVoters(t, five)
 
 	kill := func(nodes []*node) {
 		for _, n := range nodes {

@@ -44,7 +44,7 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 
 // enterRaft does this node's part of its own promotion, while it is a follower or was removed from Raft.
 func (n *Parts) enterRaft(ctx context.Context) error {
-	// The server that forwarded the request may run an earlier release, which does not check for a NAT.
+	// The server that forwarded the request may not know yet that this node is behind a NAT.
 	if n.Hidden() {
 		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT", n.Identity().Name).WithHint(dialHint)
 	}
@@ -95,11 +95,10 @@ func (n *Parts) promote(ctx context.Context, c api.RaftChange) (api.RaftPeer, er
 		return api.RaftPeer{}, err
 	}
 	after := n.awaitSettled(ctx, before.WithVote(id, true))
-	var warning string
 	if target := after.ReachedTarget(); target > after.Target {
-		warning, err = n.storeDecision(ctx, ipam.SetVoters{Target: target}, "voters that are off for a minute may lose their votes for good")
+		err = n.Ensure(ctx, ipam.SetVoters{Target: target})
 	}
-	return describeChange(after, id, warning), err
+	return describeChange(after, id), err
 }
 
 // refusePromotion refuses a node that cannot vote, or whose vote the leader would take back.

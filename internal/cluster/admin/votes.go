@@ -35,21 +35,20 @@ func (a Backend) DemotePeer(ctx context.Context, c api.RaftChange) (api.RaftPeer
 	if err != nil {
 		return api.RaftPeer{}, err
 	}
-	var warning string
 	isNewDecision := n.Node(id).Role == ipam.RoleServer && !before.Member(id).Demoted
 	if isNewDecision {
 		decision := ipam.SetVoters{Node: id, Demoted: true, Target: before.Without(id).Target}
-		if warning, err = n.storeDecision(ctx, decision, "the leader gives the vote back whenever fewer than three nodes vote"); err != nil {
+		if err := n.Ensure(ctx, decision); err != nil {
 			return api.RaftPeer{}, err
 		}
 	}
 	if err := n.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangeDemote, Node: id, Force: c.Force}); err != nil {
-		if isNewDecision && warning == "" {
+		if isNewDecision {
 			n.undoDecision(ctx, err, ipam.SetVoters{Node: id, Target: before.Target})
 		}
 		return api.RaftPeer{}, membership.Outcome(err)
 	}
-	return describeChange(n.awaitSettled(ctx, before.WithVote(id, false)), id, warning), nil
+	return describeChange(n.awaitSettled(ctx, before.WithVote(id, false)), id), nil
 }
 
 // RemovePeer implements server.RaftAdmin.
@@ -141,16 +140,6 @@ func (n *Parts) catchUp(ctx context.Context) error {
 	return n.Store.LinearizableRead(ctx)
 }
 
-// storeDecision replicates an operator's decision. While a member is too old to read it, storeDecision stores nothing,
-// and returns a warning that ends with the consequence.
-func (n *Parts) storeDecision(ctx context.Context, decision ipam.SetVoters, consequence string) (warning string, err error) {
-	err = n.Ensure(ctx, decision)
-	if errors.Is(err, raftstore.ErrOldMember) {
-		return "this choice is not kept while a member runs an older version (`stellar node ls` shows the versions): " + consequence, nil
-	}
-	return "", err
-}
-
 // undoDecision restores the earlier decision after a change of votes has failed, unless the change may have happened.
 func (n *Parts) undoDecision(ctx context.Context, failure error, earlier ipam.SetVoters) {
 	if errors.Is(failure, raftstore.ErrUnknownOutcome) {
@@ -199,8 +188,8 @@ func (n *Parts) quorumAfterRemoval(ctx context.Context, before membership.Quorum
 	return new(n.awaitSettled(ctx, expected).Count())
 }
 
-func describeChange(q membership.Quorum, id ipam.NodeID, warning string) api.RaftPeer {
+func describeChange(q membership.Quorum, id ipam.NodeID) api.RaftPeer {
 	p := q.Member(id).RaftPeer
-	p.Quorum, p.Warning = new(q.Count()), warning
+	p.Quorum = new(q.Count())
 	return p
 }

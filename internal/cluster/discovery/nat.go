@@ -98,18 +98,9 @@ func (d *Discovery) mayPublish(addr netip.Addr) (ok bool) {
 		// If this node has no link address, other nodes use its published address as the next hop.
 		f, _ := s.Facts(d.id.ID)
 		ok = s.CaughtUp && f.Link.IsValid() && !membership.InSubnet(s.State, addr)
-		if self, _ := s.Node(d.id.ID); membership.HasPublic(self) {
-			return
-		}
-		for m := range s.Nodes() { // earlier versions dial only the published address
-			ok = ok && (m.Removed || m.Version.Level() >= candidatesLevel)
-		}
 	})
 	return ok
 }
-
-// candidatesLevel is the first compatibility level at which nodes try all of a peer's candidate addresses.
-const candidatesLevel = 3
 
 func (d *Discovery) statusChanged(old, now candidates.Status) {
 	if err := d.member.SaveNATStatus(now); err != nil {

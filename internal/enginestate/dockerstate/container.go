@@ -90,9 +90,6 @@ type Container struct {
 	// Servers, Search and Options are --dns, --dns-search and --dns-option.
 	Servers, Search, Options []string
 	ExtraHosts               []string // --add-host, as NAME:ADDRESS
-	// OwnServers equals len(Servers) > 0. The field is kept for other Go modules, which use it through
-	// events.Container.
-	OwnServers bool
 }
 
 // Endpoint is a container's connection to one Docker network. Docker saves it only after the container has started.

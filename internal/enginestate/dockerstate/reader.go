@@ -89,7 +89,6 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	}
 	c.HealthCheck, c.ExposedPorts = conf.hasHealthCheck(), conf.exposedPorts()
 	c.Servers, c.Search, c.Options, c.ExtraHosts = host.DNS, host.DNSSearch, host.DNSOptions, host.ExtraHosts
-	c.OwnServers = len(host.DNS) > 0
 	c.Aliases, c.Ports = conf.aliases(), conf.NetworkSettings.Ports.ports()
 	c.Addresses, c.Endpoints = conf.addresses(), conf.endpoints()
 	c.Networked, c.Networks = conf.networks()

@@ -34,9 +34,6 @@ type neighbour struct {
 	tunnels bool // The node has a tunnel key, and publishes its LAN.
 }
 
-// legacy reports whether the node runs an old release that never rechecks its LAN membership.
-func (o neighbour) legacy() bool { return o.Version.Level() < 3 }
-
 // neighbours returns the other nodes, sorted by LAN and ID. first is true if self is the oldest node in the cluster.
 func neighbours(s *ipam.State, self ipam.NodeID) (out []neighbour, first bool) {
 	own, _ := s.Node(self)
@@ -76,7 +73,7 @@ func lanViewOf(s *ipam.State, self ipam.NodeID) lanView {
 	return v
 }
 
-// newLANID returns a unique LAN ID. It has the format of a node ID, because members at feature level 2 require that.
+// newLANID returns a unique LAN ID. It has the format of a node ID, because the replicated state accepts no other.
 func (v lanView) newLANID() string {
 	var next uint64
 	for _, o := range append([]neighbour{{lan: v.lan}}, v.others...) {

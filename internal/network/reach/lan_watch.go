@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
@@ -264,10 +263,7 @@ func (k *lanKeeper) prove(ctx context.Context, m *lanMember, encrypt bool) verdi
 	default:
 		var err error
 		passes, err = k.probe.prove(ctx, m.neighbour, mac)
-		// A member with an old release rejects the request if it cannot reach this node directly. The rejection still
-		// shows that its agent is running.
-		legacyRefusal := err != nil && m.legacy() && api.CodeOf(err) == api.CodeConflict
-		answers = err == nil || legacyRefusal && !onLink
+		answers = err == nil
 	}
 	isFirstARPReply := m.mac == nil && mac != nil
 	switch {

@@ -21,8 +21,7 @@ const (
 	minInterval = 20 * time.Millisecond
 )
 
-// keepPublished keeps this node's tunnel key, address and LAN up to date in the replicated state. The leader rejects these
-// facts while any member is too old to support tunnels; see ipam.Level.
+// keepPublished keeps this node's tunnel key, address and LAN up to date in the replicated state.
 func (w *Ways) keepPublished(ctx context.Context) error {
 	if !replica.AwaitCatchUp(ctx, w.cluster) {
 		return nil
