@@ -25,7 +25,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/runtime/attachclient"
 )
 
@@ -53,10 +52,6 @@ func Main(c Config) int {
 	// namespace of a DEL does not matter.
 	override := isTrue(os.Getenv("CNI_NETNS_OVERRIDE"))
 	os.Setenv("CNI_NETNS_OVERRIDE", "1")
-	if err := plainStdin(); err != nil {
-		fmt.Fprintf(os.Stderr, "%s: standard input: %v\n", c.Name, err)
-		return 1
-	}
 	err := skel.PluginMainFuncsWithError(skel.CNIFuncs{
 		Add:    func(a *skel.CmdArgs) error { return orNil(p.add(a, override)) },
 		Del:    func(a *skel.CmdArgs) error { return orNil(p.del(a)) },
@@ -71,22 +66,6 @@ func Main(c Config) int {
 		fmt.Fprintf(os.Stderr, "%s: %v (and the error cannot be written: %v)\n", c.Name, err, e)
 	}
 	return 1
-}
-
-// plainStdin puts standard input without a byte-order mark, and UTF-8 for UTF-16, in the
-// place of standard input: skel reads that itself.
-func plainStdin() error {
-	r, w, err := os.Pipe()
-	if err != nil {
-		return err
-	}
-	from := os.Stdin
-	os.Stdin = r
-	go func() {
-		_, _ = io.Copy(w, input.Reader(from)) // what is missing then is no JSON
-		w.Close()
-	}()
-	return nil
 }
 
 // orNil keeps a nil *types.Error from becoming an error that is not nil.

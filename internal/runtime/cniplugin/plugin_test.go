@@ -257,7 +257,6 @@ func TestAgentDown(t *testing.T) {
 	// The environment says where the agent is when the configuration does not.
 	conf := `{"cniVersion":"1.1.0","name":"stellar","type":"stellar-cni"}`
 	mustSucceed(t, a.run(t, call{command: "STATUS", conf: conf, env: []string{"STELLAR_ADDRESS=" + a.address}}))
-	mustSucceed(t, a.run(t, call{command: "STATUS", conf: "\ufeff" + conf, env: []string{"STELLAR_ADDRESS=" + a.address}}))
 	if e := a.run(t, call{command: "ADD", conf: conf, env: []string{"STELLAR_ADDRESS=stellar.sock"}}).Error(); e == nil || e.Code != 7 {
 		t.Errorf("a bad address: %+v", e)
 	}
