@@ -138,6 +138,7 @@ type node struct {
 	build      string // the agent's binary; "": agentBinary
 	agentEnv   []string
 	resolvConf string // the file that its agents see as /etc/resolv.conf; "": this machine's
+	hosts      string // likewise for /etc/hosts
 	mayLog     string // an error that the test brings about; "": none
 
 	awaitsElections bool // see withLeader
@@ -265,6 +266,9 @@ func (n *node) launch(extra ...string) {
 	if n.resolvConf != "" {
 		args = append(withResolvConf(n.resolvConf), args...)
 	}
+	if n.hosts != "" {
+		args = append(withBindMount(n.hosts, "/etc/hosts"), args...)
+	}
 	args = slices.Concat(n.host.AsOwner(), args, n.args(extra...))
 	cmd, start := n.host.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = out, out
@@ -285,8 +289,11 @@ func (n *node) through() []string {
 }
 
 // withResolvConf is a command that runs its arguments with another /etc/resolv.conf.
-func withResolvConf(file string) []string {
-	return []string{"unshare", "--mount", "sh", "-c", `mount --bind "$0" /etc/resolv.conf && exec "$@"`, file}
+func withResolvConf(file string) []string { return withBindMount(file, "/etc/resolv.conf") }
+
+// withBindMount is a command that runs its arguments with file in the place of target.
+func withBindMount(file, target string) []string {
+	return []string{"unshare", "--mount", "sh", "-c", `mount --bind "$0" ` + target + ` && exec "$@"`, file}
 }
 
 // startAgent starts the agent inside the host and waits until its socket answers.

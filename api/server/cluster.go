@@ -44,8 +44,10 @@ func (h clusterHandler) Join(ctx context.Context, m *stellarv1.ClusterJoinReques
 // checkJoin refuses what cannot be right; no error repeats the token.
 func checkJoin(s api.JoinSpec) error {
 	host, port, err := net.SplitHostPort(s.Address)
+	isAddress := err == nil && host != "" && port != "" && len(s.Address) <= maxName+8
+	byConfiguration := s.Address == "" && s.Token == ""
 	switch {
-	case err != nil || host == "" || port == "" || len(s.Address) > maxName+8:
+	case !isAddress && !byConfiguration:
 		return api.Errorf(api.CodeInvalid, "%s is not HOST:PORT", quoted(s.Address))
 	case len(s.Token) > maxToken:
 		return api.Errorf(api.CodeInvalid, "token is too long: %d bytes", len(s.Token))

@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -131,8 +132,13 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 		// A damaged identity or a full disk must not prevent a reset. Without the statement, an operator ends the quarantine.
 		_ = membership.SaveVacated(cfg.DataDir)
 	}
+	if len(cfg.Cluster.Join) > 0 && hasStore(cfg.DataDir) {
+		if err := atomicfile.Write(filepath.Join(cfg.DataDir, cluster.FormerMemberFile), nil, 0o600); err != nil {
+			return true, err
+		}
+	}
 	kept := []string{
-		lockName, formatFile, recovery.ResetFile, membership.VacatedFile,
+		lockName, formatFile, recovery.ResetFile, cluster.FormerMemberFile, membership.VacatedFile,
 		dockernet.RecordFile, dockernet.ConversionFile, dockernet.ConnectionFile, dockernet.DisconnectionFile,
 	}
 	entries, err := os.ReadDir(cfg.DataDir)
@@ -145,6 +151,12 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 		return true, err
 	}
 	return true, errors.Join(os.Remove(marker), atomicfile.SyncDir(cfg.DataDir))
+}
+
+// hasStore reports whether the data directory has a store, which may be damaged and set aside.
+func hasStore(dataDir string) bool {
+	stores, _ := fs.Glob(os.DirFS(dataDir), "raft*") // The pattern is valid.
+	return len(stores) > 0
 }
 
 // isManagedBridgeInUse reports whether link is the bridge of a managed Docker network with a running container.

@@ -37,10 +37,11 @@ type clusterJoin struct {
 func (a *app) clusterJoinCommand() *cobra.Command {
 	c := &clusterJoin{sshJoin: sshJoin{app: a}}
 	cmd := &cobra.Command{
-		Use: "join HOST:PORT", Short: "Join this node to a cluster", Args: c.checkArgs,
+		Use: "join [HOST:PORT]", Short: "Join this node to a cluster", Args: c.checkArgs,
 		Long: "HOST:PORT is the address of any server; the port defaults to 9640. Create the token on a\n" +
 			"server with `stellar cluster token create`. The token is read from a file or standard\n" +
 			"input, because other users can see command lines.\n\n" +
+			"Without an address, the node joins once by cluster.join and the secret of its configuration.\n\n" +
 			"With --ssh, the command creates the token on that server itself, and HOST:PORT is optional.\n" +
 			"It then waits until this node is ready, and tests the path to the server.\n" + aboutDestination + "\n\n" +
 			"With --replace, this node takes over the place and the subnet of a dead member. Replacing\n" +
@@ -80,6 +81,8 @@ func (c *clusterJoin) checkArgs(cmd *cobra.Command, args []string) error {
 			WithHint("`" + commandLine(slices.Insert(slices.Clone(typed), slices.Index(typed, args[0]), "--ssh")) + "`")
 	case c.role != "" || len(c.options) > 0:
 		return errors.New("--role and --ssh-option need --ssh; otherwise the token decides the role")
+	case c.tokenFile == "":
+		return cobra.MaximumNArgs(1)(cmd, args)
 	}
 	return cobra.ExactArgs(1)(cmd, args)
 }
@@ -122,7 +125,7 @@ func (c *clusterJoin) run(ctx context.Context, cl *client.Client, args []string,
 func withJoinHint(err error, address string) error {
 	e, ok := errors.AsType[*api.Error](err)
 	switch {
-	case errors.Is(err, errServerNotUp):
+	case errors.Is(err, errServerNotUp), address == "":
 		return err
 	case ok && e.Code == api.CodeTimeout:
 		return api.Errorf(e.Code, "the join at %s did not finish in time", address).
@@ -133,13 +136,13 @@ func withJoinHint(err error, address string) error {
 	return err
 }
 
-// join resets a node that has left a cluster first, if there is a token.
+// join resets a node that has left a cluster first, if a token or the secret can admit it again.
 func (c *clusterJoin) join(ctx context.Context, cl *client.Client, spec api.JoinSpec) (got api.Joined, err error) {
 	join := func() (err error) {
 		got, err = cl.JoinCluster(ctx, spec)
 		return err
 	}
-	if spec.Token == "" {
+	if spec.Token == "" && spec.Address != "" {
 		err = join()
 	} else {
 		err = c.app.resettingRemoved(ctx, cl, join)

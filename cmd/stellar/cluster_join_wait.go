@@ -52,7 +52,7 @@ func (c *clusterJoin) joinWhenUp(ctx context.Context, cl *client.Client, spec ap
 
 func isTemporaryJoinFailure(failure *api.Error) bool {
 	switch failure.Code {
-	case api.CodeNoLeader, api.CodeUnknownOutcome, api.CodeTimeout:
+	case api.CodeNoLeader, api.CodeUnknownOutcome, api.CodeTimeout, api.CodeNotInitialized:
 		return true
 	case api.CodeUnreachable:
 		// This error code is also returned when the server belongs to another cluster, and then a retry cannot help.

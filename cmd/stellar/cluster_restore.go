@@ -66,6 +66,9 @@ func (c *clusterRestore) run(ctx context.Context, args []string, stdout, stderr 
 		return err
 	}
 	defer cl.Close()
+	if err := c.replaceFounded(ctx, cl, cfg); err != nil {
+		return err
+	}
 	got, running, err := c.restore(ctx, cl, cfg, c.app.yes)
 	if err == nil && got.Leader != "" {
 		if err := c.app.confirm(fmt.Sprintf("restore while server %s still runs the cluster (that server will be fenced, and changes since %s may be lost)",

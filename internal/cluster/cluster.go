@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/cluster/admin"
+	"stellar.io/stellar/internal/cluster/bootstrap"
 	"stellar.io/stellar/internal/cluster/discovery"
 	"stellar.io/stellar/internal/cluster/duplicates"
 	"stellar.io/stellar/internal/cluster/joining"
@@ -34,8 +35,12 @@ type Local struct {
 	Recovery *recovery.Local
 	host     joining.Host
 
-	mu     sync.Mutex // guards staged; held during Init, Join and RestoreServer
-	staged bool       // a restored server awaits the restart
+	listed    *bootstrap.Client    // nil unless the configuration lists a cluster
+	applicant *bootstrap.Applicant // likewise
+
+	mu            sync.Mutex // guards the fields below; held during Init, Join and RestoreServer
+	staged        bool       // a restored server awaits the restart
+	applicantPort *applicantPort
 }
 
 // Load loads the node of a data directory, which the caller has locked; see recovery.Load.
@@ -44,36 +49,48 @@ func Load(o membership.Options, host joining.Host) (*Local, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Local{Self: r.Node(), Joiner: joining.NewJoiner(r.Node(), host), Recovery: r, host: host}, nil
+	l := &Local{Self: r.Node(), Joiner: joining.NewJoiner(r.Node(), host), Recovery: r, host: host}
+	return l, l.loadApplicant()
+}
+
+// begin prepares a call that may give the data directory a cluster. Unless begin fails, the caller must unlock l.mu.
+func (l *Local) begin() error {
+	l.mu.Lock()
+	if l.staged {
+		l.mu.Unlock()
+		return errRestarting
+	}
+	l.applicantPort.close()
+	return nil
 }
 
 // Init creates a cluster; see joining.Joiner.Init.
 func (l *Local) Init(ctx context.Context, s api.ClusterSpec) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.staged {
-		return errRestarting
+	if err := l.begin(); err != nil {
+		return err
 	}
+	defer l.mu.Unlock()
 	return l.Joiner.Init(ctx, s)
 }
 
-// Join joins a cluster; see joining.Joiner.Join.
+// Join joins a cluster; see joining.Joiner.Join. Without an address, it joins the cluster that the configuration lists.
 func (l *Local) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.staged {
-		return api.Joined{}, errRestarting
+	if s.Address == "" {
+		return l.joinListed(ctx, s)
 	}
+	if err := l.begin(); err != nil {
+		return api.Joined{}, err
+	}
+	defer l.mu.Unlock()
 	return l.Joiner.Join(ctx, s)
 }
 
 // RestoreServer prepares this node to restart as the server in the backup; see recovery.Local.RestoreServer.
 func (l *Local) RestoreServer(ctx context.Context, b *recovery.Backup, force bool) (api.RestoredServer, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.staged {
-		return api.RestoredServer{}, errRestarting
+	if err := l.begin(); err != nil {
+		return api.RestoredServer{}, err
 	}
+	defer l.mu.Unlock()
 	out, err := l.Recovery.RestoreServer(ctx, b, force)
 	l.staged = err == nil && out.Leader == ""
 	return out, err
@@ -87,6 +104,7 @@ type Member struct {
 	discovery  *discovery.Discovery
 	duplicates *duplicates.Detector
 	feed       *routers.Feed
+	listed     *listedMember // nil unless the configuration lists a cluster
 }
 
 // Open opens this node's node-to-node port and its replicated store. The node must already belong to a cluster.
@@ -98,6 +116,9 @@ func (l *Local) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, 
 	m := &Member{
 		Member: core, Watcher: l.Recovery.NewWatcher(core), admitter: joining.NewAdmitter(core, l.host),
 		discovery: discovery.New(core), duplicates: duplicates.New(core), feed: &routers.Feed{Server: l.Identity().Name, Replica: core},
+	}
+	if l.listed != nil {
+		m.listed = &listedMember{member: core, admitter: m.admitter, client: l.listed}
 	}
 	core.Hooks = membership.Hooks{
 		ConfigurePort: func(c *peer.Config) {
@@ -136,7 +157,12 @@ func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handle
 			Backend: backend, Relay: relay, Hosts: hosts, Containers: containers, Gate: gate, Logger: log,
 			PublicAddresses: exitlock.PublicAddresses,
 		})
-		m.Port.HandleJoin(peerapi.JoinHandler(m.admitter, gate, log))
+		joins := peerapi.JoinHandler(m.admitter, gate, log)
+		if m.listed != nil {
+			joins = m.listed.handler(joins)
+			g.Go(func() error { return m.listed.search(ctx) })
+		}
+		m.Port.HandleJoin(joins)
 		g.Go(func() error { return m.admitter.KeepCAKey(ctx) })
 		g.Go(func() error { return m.duplicates.Run(ctx) })
 	}
@@ -150,6 +176,9 @@ func (m *Member) Report(ctx context.Context, add membership.AddCheck) {
 	m.Member.Report(ctx, add)
 	m.Watcher.Report(ctx, add)
 	m.CheckCertificate(add)
+	if m.listed != nil {
+		m.listed.report(add)
+	}
 	recovery.CheckBackup(m.Member, add)
 }
 

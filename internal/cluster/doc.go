@@ -2,6 +2,7 @@
 // the API and routes, but no containers. From the top:
 //
 //	joining, recovery, routers, discovery, duplicates, admin  one concern each; none imports another
+//	bootstrap                                                 tokens by the shared secret, for joining
 //	membership                                                the core: identity, store, port, fence
 //	peer, pki, candidates, monitor, backup                    connections, certificates, addresses, files
 //

@@ -171,6 +171,8 @@ func (n *Node) ready() (*parts, error) {
 		return nil, n.Lost()
 	case n.opts.Config.Init:
 		return nil, starting("creating the cluster")
+	case n.local.JoinsByItself():
+		return nil, api.Errorf(api.CodeNotInitialized, "this node is not in a cluster yet: %s", n.currentPhase()).WithHint("the agent keeps trying: `stellar wait ready`")
 	}
 	return nil, api.Errorf(api.CodeNotInitialized, "this node is not in a cluster yet").
 		WithHint("create one: `stellar cluster init`; or join one: `stellar cluster join --ssh USER@SERVER`")

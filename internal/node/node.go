@@ -213,6 +213,8 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 	} else if n.IsRouter() {
 		n.setPhase("waiting for `stellar cluster join`")
 		n.log.Info("no cluster yet: waiting for `stellar cluster join`")
+	} else if n.local.JoinsByItself() {
+		n.applyToListed(ctx)
 	} else if n.opts.Config.Init {
 		spec := n.local.Joiner.Unattended()
 		spec.AllowFrom = n.opts.Config.InitAllowFrom

@@ -127,6 +127,12 @@ type Cluster struct {
 	// ContactLimit is for how long no leader may have been heard before no new
 	// address is handed out; counted through restarts and reboots.
 	ContactLimit Duration `toml:"contact-limit"`
+	// Join lists the control nodes, each as HOST or HOST:PORT. Founder is the one of them that creates the cluster, with
+	// the range Network. SecretFile holds the secret by which they admit machines. See package bootstrap.
+	Join       []string `toml:"join"`
+	Founder    string   `toml:"founder"`
+	SecretFile string   `toml:"secret-file"`
+	Network    string   `toml:"network"`
 }
 
 // Hold says whether programs are kept from starting before their network is up.
@@ -192,7 +198,7 @@ func DefaultConfig() Config {
 			IgnoreNamespaces: []string{"k8s.io", "buildkit"},
 		},
 		Docker:  Docker{Address: "/run/docker.sock"},
-		Cluster: Cluster{ContactLimit: Duration{12 * time.Hour}},
+		Cluster: Cluster{ContactLimit: Duration{12 * time.Hour}, Join: []string{}, SecretFile: "/etc/stellar/secret", Network: NetworkAuto},
 		Hold:    Hold{Enabled: true, Deadline: Duration{2 * time.Second}},
 		DNS:     DNS{Enabled: true, SystemdResolved: true},
 		Log:     Log{Level: "info", Format: FormatAuto},

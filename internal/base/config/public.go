@@ -70,9 +70,10 @@ func show(b *strings.Builder, prefix string, set, known map[string]any) {
 // alike reports whether a value is of the default's type.
 func alike(value, def any) bool {
 	list, isList := value.([]any)
-	defs, mayBeList := def.([]any)
-	if !isList || !mayBeList || len(defs) == 0 {
+	_, mayBeList := def.([]any)
+	if !isList || !mayBeList {
 		return !isList && !mayBeList && reflect.TypeOf(value) == reflect.TypeOf(def)
 	}
-	return !slices.ContainsFunc(list, func(v any) bool { return reflect.TypeOf(v) != reflect.TypeOf(defs[0]) })
+	// All lists of the configuration hold text.
+	return !slices.ContainsFunc(list, func(v any) bool { return reflect.TypeOf(v) != reflect.TypeFor[string]() })
 }

@@ -53,6 +53,7 @@ func (c Config) Validate() error {
 		}
 	}
 	c.validatePorts(bad)
+	c.validateList(bad)
 	if !slices.Contains([]string{"", ModeBridge, ModeRouted}, c.Mode) {
 		bad("mode", "%q is not bridge or routed", c.Mode)
 	}

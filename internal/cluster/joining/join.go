@@ -50,11 +50,11 @@ func (j *Joiner) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	if j.self.HasCluster() {
 		return j.joinAgain(ctx, token, s)
 	}
-	return j.joinNew(ctx, token, s)
+	return j.joinNew(ctx, token, s, netip.AddrPort{})
 }
 
-// joinNew is Join on a node without a cluster.
-func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec) (api.Joined, error) {
+// joinNew is Join on a node without a cluster. For reached, see JoinBySecret.
+func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec, reached netip.AddrPort) (api.Joined, error) {
 	if j.self.Broken() {
 		return api.Joined{}, j.self.Lost()
 	}
@@ -87,7 +87,12 @@ func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec) (
 	if err != nil {
 		return api.Joined{}, err
 	}
-	callback, stop := candidates.ServeNonce(l)
+	callback, stop := []byte(nil), func() {}
+	if !reached.IsValid() {
+		callback, stop = candidates.ServeNonce(l)
+	} else if err := j.rememberDialBack(peerapi.JoinAnswer{Reached: reached.String()}, at); err != nil {
+		return api.Joined{}, err
+	}
 	answer, err := j.requestJoin(ctx, tls, tls.Repeat, token, s, callback)
 	stop()
 	if err != nil {

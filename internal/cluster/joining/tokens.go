@@ -29,34 +29,53 @@ func (a Admin) CreateToken(ctx context.Context, s api.TokenSpec) (api.NewToken, 
 	if err != nil {
 		return api.NewToken{}, err
 	}
-	hash, err := n.TLS.CAHash()
+	t, command, err := newToken(n, s)
 	if err != nil {
 		return api.NewToken{}, err
 	}
-	role := ipam.RoleServer
-	if s.Role == api.RoleNode {
-		role = ipam.RoleNode
-	}
-	now := time.Now()
-	t, err := pki.NewToken(n.ClusterID(), hash, role, now.Add(s.TTL))
-	if err != nil {
-		return api.NewToken{}, err
-	}
-	if s.Replace != "" {
-		t.ID = ipam.ReplacingTokenID(ipam.NodeID(s.Replace), t.SecretHash())
-	}
-	err = n.Propose(ctx, ipam.CreateToken{ID: t.ID, SecretHash: t.SecretHash(), Role: role, Expires: t.Expires.Unix(), Now: now.Unix()})
-	if err != nil {
+	if err := n.Propose(ctx, command); err != nil {
 		return api.NewToken{}, err
 	}
 	out := api.NewToken{
-		Token:  api.Token{ID: t.ID, Role: role.String(), Expires: t.Expires, State: api.TokenValid},
+		Token:  api.Token{ID: t.ID, Role: t.Role.String(), Expires: t.Expires, State: api.TokenValid},
 		Secret: api.Secret(t.String()),
 	}
 	if s.Replace != "" {
 		out.Replaces = n.NameOf(ipam.NodeID(s.Replace))
 	}
 	return out, nil
+}
+
+// CreateToken is like Admin.CreateToken, but also works while the node is starting. It does not retry.
+func (a *Admitter) CreateToken(ctx context.Context, s api.TokenSpec) (api.Secret, error) {
+	t, command, err := newToken(a.member, s)
+	if err != nil {
+		return "", err
+	}
+	if _, err := a.member.ProposeOnce(ctx, command); err != nil {
+		return "", err
+	}
+	return api.Secret(t.String()), nil
+}
+
+// newToken returns a token, and the command that makes it valid.
+func newToken(n *membership.Member, s api.TokenSpec) (t pki.Token, command ipam.CreateToken, err error) {
+	hash, err := n.TLS.CAHash()
+	if err != nil {
+		return t, command, err
+	}
+	role := ipam.RoleServer
+	if s.Role == api.RoleNode {
+		role = ipam.RoleNode
+	}
+	now := time.Now()
+	if t, err = pki.NewToken(n.ClusterID(), hash, role, now.Add(s.TTL)); err != nil {
+		return t, command, err
+	}
+	if s.Replace != "" {
+		t.ID = ipam.ReplacingTokenID(ipam.NodeID(s.Replace), t.SecretHash())
+	}
+	return t, ipam.CreateToken{ID: t.ID, SecretHash: t.SecretHash(), Role: role, Expires: t.Expires.Unix(), Now: now.Unix()}, nil
 }
 
 // Tokens implements server.Tokens.

@@ -16,6 +16,7 @@ import (
 //   - The configured listen address.
 //   - The advertised address, if it is assigned to this host.
 //   - The address that the cluster last confirmed, if it is still assigned to this host.
+//   - The address that PreferAddress has set.
 //   - The source address of the default route. This comes last because a VPN may have taken over that route.
 func (n *Self) ListenAddress() netip.AddrPort {
 	if a := n.opts.Config.Listen; a.IsValid() {
@@ -33,6 +34,9 @@ func (n *Self) ListenAddress() netip.AddrPort {
 	if s := n.NATStatus(); s.At.IsValid() && hostaddr.InterfaceOf(s.Own.Addr()) != "" {
 		return netip.AddrPortFrom(s.Own.Addr(), config.DefaultPort)
 	}
+	if preferred := n.preferred.Load(); preferred != nil && preferred.IsValid() {
+		return netip.AddrPortFrom(*preferred, config.DefaultPort)
+	}
 	a := hostaddr.Outward()
 	// A node that used IPv4 waits for an IPv4 address, because IPv6 may come up first at boot.
 	if !a.IsValid() && !confirmed.Addr().Is4() {
@@ -43,6 +47,9 @@ func (n *Self) ListenAddress() netip.AddrPort {
 	}
 	return netip.AddrPort{}
 }
+
+// PreferAddress sets the address at which the configuration lists this machine as a control node. The zero value means none.
+func (n *Self) PreferAddress(a netip.Addr) { n.preferred.Store(&a) }
 
 // LocalAddress is like ListenAddress, but replaces a wildcard address with an actual address of this host.
 func (n *Self) LocalAddress() netip.AddrPort {

@@ -17,11 +17,15 @@ import (
 // serverTLS asks for a certificate and takes any or none: judge decides, so that
 // it can give the reason. Without tickets each connection shows its certificate.
 func (p *Port) serverTLS() *tls.Config {
+	getCertificate := p.cfg.TLS.GetCertificate
+	if p.cfg.Certificate != nil {
+		getCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return p.cfg.Certificate, nil }
+	}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             []string{string(Raft), string(Follow), string(API), string(Join), string(Back), string(Relay)},
 		ClientAuth:             tls.RequestClientCert,
-		GetCertificate:         p.cfg.TLS.GetCertificate,
+		GetCertificate:         getCertificate,
 		SessionTicketsDisabled: true,
 	}
 }

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -46,6 +47,9 @@ type Config struct {
 	TLS       *pki.Store
 	Logger    *slog.Logger // nil: discard
 	Start     Start        // of this agent; it goes into every greeting
+
+	// Certificate, if not nil, is presented in place of that of TLS, by a machine that is no member yet.
+	Certificate *tls.Certificate
 
 	// Generation returns a number for the cluster's generation as this node knows it,
 	// which Admit understands; it goes

@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net/http"
+	"net/netip"
+	"os"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster/bootstrap"
+	"stellar.io/stellar/internal/cluster/candidates"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/linux/hostaddr"
+)
+
+// FormerMemberFile is a marker that a reset leaves in the data directory. It keeps the agent from joining by itself the
+// cluster that the machine has just left.
+const FormerMemberFile = "former-member"
+
+// loadApplicant prepares the machine for the cluster that its configuration lists, if it lists one.
+func (l *Local) loadApplicant() (err error) {
+	c := l.Config().Cluster
+	if len(c.Join) == 0 {
+		return nil
+	}
+	if l.listed, err = bootstrap.NewClient(bootstrap.SecretFile(c.SecretFile), l.LocalAddress); err != nil {
+		return err
+	}
+	l.applicant = &bootstrap.Applicant{
+		Entries: c.Entries(), Founder: c.FounderEntry(), Name: l.Identity().Name, Node: l.Identity().ID,
+		Key: l.listed.Key(), Ask: l.listed.Ask, Machine: applicantMachine{l},
+	}
+	return nil
+}
+
+// JoinsByItself reports whether the configuration lists a cluster, and this machine has never been a member.
+func (l *Local) JoinsByItself() bool {
+	_, err := os.Lstat(l.Path(FormerMemberFile))
+	return l.applicant != nil && errors.Is(err, fs.ErrNotExist)
+}
+
+// Apply founds or joins the listed cluster; see bootstrap.Applicant.Run. It also returns if a command has made this machine a
+// member of any cluster.
+func (l *Local) Apply(ctx context.Context, report func(error)) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-l.Initialized:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	l.applicant.Run(ctx, func(reason error) {
+		if !l.HasCluster() {
+			report(reason)
+		}
+	})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.applicantPort.close()
+}
+
+// joinListed is Join without an address.
+func (l *Local) joinListed(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
+	switch {
+	case l.applicant == nil:
+		return api.Joined{}, api.Errorf(api.CodeInvalid, "no address is given, and the configuration has no cluster.join").
+			WithHint("name a server: `stellar cluster join --ssh USER@SERVER`")
+	case l.HasCluster():
+		return l.Joiner.Membership(s)
+	}
+	return l.applicant.Join(ctx, s)
+}
+
+// applicantMachine implements bootstrap.Machine.
+type applicantMachine struct{ *Local }
+
+func (m applicantMachine) Listen(ctx context.Context, respond bootstrap.Responder) error {
+	secret := bootstrap.SecretFile(m.Config().Cluster.SecretFile)
+	if err := secret.Check(); err != nil {
+		return err
+	}
+	m.PreferAddress(ownEntry(ctx, m.Config().Cluster.Entries()))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	at := m.ListenAddress()
+	switch {
+	case m.staged || m.HasCluster():
+		return errRestarting
+	case m.applicantPort.listensAt(at):
+		return nil
+	case !at.IsValid():
+		return api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(membership.ListenHint())
+	}
+	m.applicantPort.close()
+	tls, err := m.OpenTLS()
+	if err != nil {
+		return err
+	}
+	port, err := peer.New(peer.Config{
+		Listen: at, Advertise: m.LocalAddress(), TLS: tls, Certificate: &m.listed.Certificate, Logger: m.Logger(),
+		Admit: func(peer.Peer) error { return peer.ErrNotServed },
+	})
+	if err != nil {
+		return api.Errorf(api.CodeConflict, "%v", err).WithHint(membership.PortTakenHint(at))
+	}
+	port.HandleJoin(withBootstrap(http.NotFoundHandler(), port, secret, respond))
+	m.applicantPort = runApplicantPort(ctx, port, at)
+	return nil
+}
+
+func (m applicantMachine) Found(ctx context.Context) error {
+	network := m.Config().Cluster.NetworkPrefix()
+	return m.Init(ctx, api.ClusterSpec{Network: network, AutoNetwork: !network.IsValid()})
+}
+
+func (m applicantMachine) Join(ctx context.Context, s api.JoinSpec, reached netip.AddrPort) (api.Joined, error) {
+	if err := m.begin(); err != nil {
+		return api.Joined{}, err
+	}
+	defer m.mu.Unlock()
+	return m.Joiner.JoinBySecret(ctx, s, reached)
+}
+
+// ownEntry returns the first address of the list that this host has, or the zero value. It ignores loopback addresses, and
+// entries with another port than the default, which need the setting listen.
+func ownEntry(ctx context.Context, entries []string) netip.Addr {
+	for _, entry := range entries {
+		found, _ := candidates.Resolve(ctx, entry) // The survey reports a name that does not resolve.
+		for _, at := range found {
+			isUsable := !at.Addr().IsLoopback() && at.Port() == config.DefaultPort
+			if isUsable && hostaddr.InterfaceOf(at.Addr()) != "" {
+				return at.Addr()
+			}
+		}
+	}
+	return netip.Addr{}
+}
+
+// withBootstrap adds the requests by secret to a handler for joining machines.
+func withBootstrap(others http.Handler, port *peer.Port, secret bootstrap.SecretFile, respond bootstrap.Responder) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("POST "+bootstrap.Path, bootstrap.Handler(port, secret, respond))
+	mux.Handle("/", others)
+	return mux
+}

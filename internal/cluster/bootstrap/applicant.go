@@ -1,0 +1,237 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// The pause between two attempts grows from firstPause while their outcome stays the same.
+	firstPause = 100 * time.Millisecond
+	// foundingPause is the longest pause of a listed machine before a cluster exists. All others wait for those machines.
+	foundingPause = 500 * time.Millisecond
+	waitingPause  = 5 * time.Second
+	// refusedPause follows an attempt that counts against the other side's limit of one wrong join in six seconds.
+	refusedPause = 10 * time.Second
+)
+
+// Machine is the machine without a cluster on which an Applicant runs.
+type Machine interface {
+	// Listen makes the machine pass requests to respond, unless it does so already. That lasts until ctx ends, or until the
+	// machine begins to found or join a cluster. So the machine never replies "in no cluster" while a join may still succeed.
+	Listen(ctx context.Context, respond Responder) error
+	Found(ctx context.Context) error
+	// Join joins with a token. For a control node, reached is the address at which the cluster can dial it.
+	Join(ctx context.Context, s api.JoinSpec, reached netip.AddrPort) (api.Joined, error)
+}
+
+// Applicant brings a machine into the cluster of the listed machines.
+type Applicant struct {
+	Entries []string // the list, as HOST:PORT
+	Founder string   // one of Entries, or empty
+	Name    string
+	Node    ipam.NodeID
+	Key     Key // with which Ask and Machine.Listen identify this machine
+	Ask     Ask
+	Machine Machine
+
+	founderKey atomic.Pointer[Key] // the key that has answered last at Founder
+
+	mu    sync.Mutex // guards grant, and is held during an attempt
+	grant grant
+}
+
+// grant is a join token. A failed join is repeated with the same token, because a cluster stores only a limited number.
+type grant struct {
+	Answer
+	expires time.Time
+}
+
+// Run repeats attempts until the machine is a member or ctx ends. It calls report whenever the reason for waiting changes.
+func (a *Applicant) Run(ctx context.Context, report func(error)) {
+	last, repeats := "", 0
+	for {
+		maxPause, err := a.attempt(ctx)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if repeats++; err.Error() != last {
+			last, repeats = err.Error(), 0
+			report(err)
+		}
+		pause := backoff.Delay(repeats, firstPause, maxPause)
+		if maxPause == refusedPause {
+			pause = refusedPause
+		}
+		if !chans.Sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+// attempt founds or joins the cluster. Otherwise it returns the reason, and the longest pause before the next attempt.
+func (a *Applicant) attempt(ctx context.Context) (maxPause time.Duration, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	answers, err := a.survey(ctx)
+	if err != nil {
+		return waitingPause, err
+	}
+	maxPause = waitingPause
+	switch {
+	case slices.ContainsFunc(answers, isMember):
+		if _, err = a.join(ctx, answers, api.JoinSpec{}); isRefusal(err) {
+			maxPause = refusedPause
+		}
+	case a.isFounder(answers):
+		maxPause, err = foundingPause, a.found(ctx, answers)
+	default:
+		if a.isListed(answers) {
+			maxPause = foundingPause
+		}
+		err = waitingFor("waiting for a cluster", a.others(answers))
+	}
+	if slices.ContainsFunc(answers, refusesSecret) {
+		maxPause = refusedPause
+	}
+	return maxPause, err
+}
+
+// Join makes one attempt for `cluster join` without an address. It never founds a cluster.
+func (a *Applicant) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ctx, stopListening := context.WithCancel(ctx)
+	defer stopListening()
+	answers, err := a.survey(ctx)
+	if err != nil {
+		return api.Joined{}, err
+	}
+	return a.join(ctx, answers, s)
+}
+
+// survey asks all listed machines. This machine listens meanwhile, so it finds its own key if it is listed.
+func (a *Applicant) survey(ctx context.Context) ([]Answer, error) {
+	if err := a.Machine.Listen(ctx, a.respond); err != nil {
+		return nil, err
+	}
+	answers := survey(ctx, a.Ask, a.Entries)
+	if i := slices.Index(a.Entries, a.Founder); i >= 0 && answers[i].Err == nil {
+		a.founderKey.Store(&answers[i].Key)
+	}
+	return answers, nil
+}
+
+// respond implements Responder.
+func (a *Applicant) respond(_ context.Context, from Key, _ Request) Reply {
+	founder := a.founderKey.Load()
+	isFounder := founder != nil && *founder == from
+	return Reply{OtherFounder: a.Founder != "" && !isFounder}
+}
+
+// found creates the cluster if no listed machine has one. One survey does not prove that, because its answers come from
+// different moments: a machine may answer and then join through another, which loses its disk before it answers. Two surveys
+// in which each machine has the same key leave no room for that.
+func (a *Applicant) found(ctx context.Context, first []Answer) error {
+	const reason = "waiting to create the cluster"
+	if obstacles := a.obstacles(first); len(obstacles) > 0 {
+		return waitingFor(reason, obstacles)
+	}
+	second := survey(ctx, a.Ask, a.Entries)
+	if obstacles := a.obstacles(second); len(obstacles) > 0 {
+		return waitingFor(reason, obstacles)
+	}
+	if !slices.EqualFunc(first, second, func(a, b Answer) bool { return a.Key == b.Key }) {
+		return api.Errorf(api.CodeNotInitialized, "%s: a listed machine has just restarted", reason)
+	}
+	return a.Machine.Found(ctx)
+}
+
+// obstacles returns the answers that do not agree to a founding by this machine. Silence is no agreement.
+func (a *Applicant) obstacles(answers []Answer) (obstacles []Answer) {
+	for _, answer := range a.others(answers) {
+		if answer.OtherFounder {
+			answer.Err = errOtherFounder
+		}
+		if answer.Err != nil || isMember(answer) {
+			obstacles = append(obstacles, answer)
+		}
+	}
+	return obstacles
+}
+
+// join asks a control node for a token, and joins with that token.
+func (a *Applicant) join(ctx context.Context, answers []Answer, s api.JoinSpec) (api.Joined, error) {
+	members := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return !isMember(a) })
+	if slices.ContainsFunc(members, func(m Answer) bool { return m.Cluster != members[0].Cluster }) {
+		return api.Joined{}, waitingFor("the listed machines are in different clusters", members).
+			WithHint("reset each machine that is in the wrong cluster: " + hint.AsRoot("stellar agent reset").Elsewhere().Quoted())
+	}
+	controls := slices.DeleteFunc(members, func(m Answer) bool { return !m.Admits })
+	if len(controls) == 0 {
+		return api.Joined{}, waitingFor("waiting for a control node", a.others(answers))
+	}
+	hasToken := slices.ContainsFunc(controls, func(c Answer) bool { return c.Entry == a.grant.Entry && c.Cluster == a.grant.Cluster })
+	if !hasToken || time.Now().After(a.grant.expires) {
+		request := Request{Name: a.Name, Node: a.Node, Replace: s.Replace != "", Listed: a.isListed(answers)}
+		granted, err := a.requestToken(ctx, controls, request)
+		if err != nil {
+			return api.Joined{}, err
+		}
+		a.grant = grant{Answer: granted, expires: time.Now().Add(TokenLife / 2)}
+	}
+	s.Address, s.Token = a.grant.Entry, api.Secret(a.grant.Token)
+	return a.Machine.Join(ctx, s, a.grant.Reached)
+}
+
+// requestToken asks one control node after the other, because some may be cut off from the leader or from this machine.
+func (a *Applicant) requestToken(ctx context.Context, controls []Answer, r Request) (Answer, error) {
+	var refusals []error
+	for _, control := range controls {
+		switch answer := a.Ask(ctx, control.Entry, r); {
+		case answer.Token != "":
+			return answer, nil
+		case answer.Refusal != "":
+			refusals = append(refusals, api.Errorf(api.CodeNotInitialized, "%s does not admit this machine yet: %s", answer.Entry, answer.Refusal).WithHint(answer.Fix))
+		default:
+			refusals = append(refusals, waitingFor("waiting for a control node", []Answer{answer}))
+		}
+	}
+	return Answer{}, refusals[0]
+}
+
+func (a *Applicant) isOwn(answer Answer) bool { return answer.Err == nil && answer.Key == a.Key }
+
+func (a *Applicant) isListed(answers []Answer) bool { return slices.ContainsFunc(answers, a.isOwn) }
+
+func (a *Applicant) isFounder(answers []Answer) bool {
+	i := slices.Index(a.Entries, a.Founder)
+	return i >= 0 && a.isOwn(answers[i])
+}
+
+func (a *Applicant) others(answers []Answer) []Answer {
+	return slices.DeleteFunc(slices.Clone(answers), a.isOwn)
+}
+
+func isMember(a Answer) bool { return a.Cluster != "" }
+
+func refusesSecret(a Answer) bool {
+	return errors.Is(a.Err, errWrongSecret) || errors.Is(a.Err, errNoSecret) || errors.Is(a.Err, errLimited)
+}
+
+// isRefusal reports whether a join has failed for a reason that is unlikely to end by itself.
+func isRefusal(err error) bool {
+	temporary := []api.Code{api.CodeNotInitialized, api.CodeNoLeader, api.CodeUnknownOutcome, api.CodeTimeout, api.CodeUnreachable}
+	return err != nil && !slices.Contains(temporary, api.CodeOf(err))
+}
