@@ -60,13 +60,20 @@ func (l *listedMember) census() bootstrap.Census {
 	return c
 }
 
+var errNoLeader = api.Errorf(api.CodeNoLeader, "the cluster has no leader").WithHint("if this lasts, `stellar status` on that node shows the cause")
+
 func (l *listedMember) createToken(ctx context.Context, role string) (api.Secret, error) {
 	if l.member.Store.QuickStats().Leader == "" {
-		return "", api.Errorf(api.CodeNoLeader, "the cluster has no leader").WithHint("if this lasts, `stellar status` on that node shows the cause")
+		return "", errNoLeader
 	}
 	ctx, cancel := context.WithTimeout(ctx, tokenTimeout)
 	defer cancel()
-	return l.admitter.CreateToken(ctx, api.TokenSpec{Role: role, TTL: bootstrap.TokenLife})
+	token, err := l.admitter.CreateToken(ctx, api.TokenSpec{Role: role, TTL: bootstrap.TokenLife})
+	switch api.CodeOf(err) {
+	case api.CodeNoLeader, api.CodeUnknownOutcome, api.CodeTimeout: // A token that nobody has received does no harm.
+		return "", errNoLeader
+	}
+	return token, err
 }
 
 // search tries the listed addresses whenever this member knows no leader, until ctx ends.

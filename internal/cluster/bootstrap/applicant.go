@@ -112,6 +112,7 @@ func (a *Applicant) attempt(ctx context.Context) (maxPause time.Duration, err er
 func (a *Applicant) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	defer func() { a.grant = grant{} }() // A token that was obtained for a replacement would hide that the name is taken.
 	ctx, stopListening := context.WithCancel(ctx)
 	defer stopListening()
 	answers, err := a.survey(ctx)

@@ -53,7 +53,8 @@ func NewClient(secret SecretFile, ownAddress func() netip.AddrPort) (*Client, er
 	if err != nil {
 		return nil, err
 	}
-	template := &x509.Certificate{} // Only the key matters.
+	// Only the key matters. The dates keep a member that dials this machine from reporting an expired certificate.
+	template := &x509.Certificate{NotBefore: time.Unix(0, 0), NotAfter: time.Now().AddDate(100, 0, 0)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	if err != nil {
 		return nil, err
