@@ -38,14 +38,15 @@ type lanReader struct {
 	a, b, c *terminal
 }
 
-func newLANReader(t *testing.T) *lanReader {
+// newLANReader imports nginx and the given images on each machine.
+func newLANReader(t *testing.T, images ...testx.Image) *lanReader {
 	t.Helper()
 	nginx := programImage(t, "docker.io/library/nginx:alpine", "nginx", "-e", "stderr", "-c", "/etc/nginx.conf")
 	nginx = withFile(withFile(nginx, "etc/nginx.conf", nginxMain), "etc/site.conf", "server { listen 80; return 200 '"+welcomePage+"\\n'; }")
 	in, homes := newInternet(t), t.TempDir()
 	site, programs := in.newSite(10), tutorialPrograms(t, homes)
 	start := func(host int) *terminal {
-		m := in.newMachine(withCompose(t, nodeOptions{images: []testx.Image{nginx}})).atSite(site, host)
+		m := in.newMachine(withCompose(t, nodeOptions{images: append([]testx.Image{nginx}, images...)})).atSite(site, host)
 		m.startAgent()
 		bed, own := newComposeBed(m.node), t.TempDir()
 		ctr := fmt.Sprintf(ctrWithoutRegistry, m.containerd.CtrPath(), m.containerd.Address, m.containerd.Cgroup())

@@ -23,6 +23,8 @@ type Image struct {
 	Files   []File
 	Args    []string            // the program that runs unless told otherwise
 	Volumes map[string]struct{} // the paths of VOLUME
+	User    string              // the value of USER
+	Env     []string            // the variables of ENV, as NAME=VALUE; if set, they replace the default PATH
 	// Others are further manifests of the same files in the image's index, for
 	// example for another architecture or a second one for the same. With none
 	// the image has no inner index.
@@ -131,6 +133,12 @@ func tagOf(name string) string { return name[strings.LastIndex(name, ":")+1:] }
 func (i Image) manifest(l *layout, layer []byte, v Variant) descriptor {
 	layerDesc := l.blob(mediaLayer, layer)
 	settings := map[string]any{"Labels": v.Labels, "Cmd": i.Args, "Env": []string{"PATH=/bin:/sbin:/usr/bin:/usr/sbin"}}
+	if i.User != "" {
+		settings["User"] = i.User
+	}
+	if len(i.Env) > 0 {
+		settings["Env"] = i.Env
+	}
 	if len(i.Volumes) > 0 {
 		settings["Volumes"] = i.Volumes
 	}

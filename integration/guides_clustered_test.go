@@ -1,0 +1,109 @@
+//go:build release
+
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/testx"
+)
+
+const clusteredGuide = "guides/clustered.md"
+
+// ctrWithPrograms mounts Debian's programs into each new container, and then calls the next ctr in PATH. Its argument is
+// the directory of etcd.
+const ctrWithPrograms = `#!/bin/sh
+PATH=${PATH#*:}
+[ "$1" = run ] || exec ctr "$@"
+shift
+exec ctr run --mount type=bind,src=/usr,dst=/usr,options=rbind:ro --mount type=bind,src=%q,dst=/opt/etcd,options=rbind:ro "$@"
+`
+
+// membersImage stands in for the guide's image, whose base needs a registry. It has the page's scripts, user and
+// variables, and finds its programs in the mounts of ctrWithPrograms.
+func membersImage(t *testing.T) testx.Image {
+	t.Helper()
+	files := readSection(t, clusteredGuide, "1. Build")
+	paths := []string{"bin/etcd-member", "bin/pg-member", "srv/cgi-bin/primary"}
+	if len(files) != 1+len(paths) {
+		t.Fatalf("the test does not know all files of the image: %+v", files)
+	}
+	img := debianPrograms(t)
+	img.Name = "localhost/members:1"
+	for i, path := range paths {
+		img = withFile(img, path, files[1+i].script)
+	}
+	img.Files = append(img.Files, testx.File{Path: "var/lib/postgresql", Mode: os.ModeDir | 0o777})
+	instruction := func(pattern string) string {
+		match := regexp.MustCompile("(?m)^" + pattern + "$").FindStringSubmatch(files[0].script)
+		if match == nil {
+			t.Fatalf("the Dockerfile has no line %s", pattern)
+		}
+		return match[1]
+	}
+	postgres, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // the pattern is valid
+	img.User = instruction("USER (.*)")
+	img.Env = append(strings.Fields(instruction("ENV (PG.*)")), "PATH="+postgres[0]+":/opt/etcd:/bin")
+	return img
+}
+
+// TestClusteredGuide types the guide with Debian's etcd and PostgreSQL on three nodes.
+func TestClusteredGuide(t *testing.T) {
+	t.Parallel()
+	wrappers := t.TempDir()
+	wrapper := fmt.Sprintf(ctrWithPrograms, filepath.Join(testx.Unpacked(t, "etcd3"), "usr/bin"))
+	if err := os.WriteFile(filepath.Join(wrappers, "ctr"), []byte(wrapper), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	r := newLANReader(t, membersImage(t))
+	machines := []*terminal{r.a, r.b, r.c}
+	for _, u := range machines {
+		u.path = wrappers + ":" + u.path
+	}
+	const afterInstallation = 1
+	r.follow(slices.Concat(readSection(t, containerdGuide, "1. Install")[afterInstallation:], readSection(t, containerdGuide, "2. Form"))...)
+
+	section := func(title string) []tutorialStep { return readSection(t, clusteredGuide, title) }
+	etcd, postgres, promotion := section("2. Start etcd"), section("3. Start PostgreSQL"), section("4. Promote")
+	if all := readGuide(t, clusteredGuide); len(section("1. Build"))+len(etcd)+len(postgres)+len(promotion) != len(all) {
+		t.Fatalf("the test does not know all steps of the guide: %+v", all)
+	}
+
+	// The page asks for the second and third member in words.
+	for i, where := range []string{"on a", "on b", "on c"} {
+		r.follow(tutorialStep{where: where, script: strings.ReplaceAll(etcd[0].script, "etcd1", fmt.Sprint("etcd", i+1))})
+	}
+	r.follow(etcd[1:]...)
+
+	r.follow(postgres...)
+	primary, standby := r.a.await("pg1", "attached").Address, r.b.await("pg2", "attached").Address
+	var askers []*asker
+	for i, u := range machines {
+		asks := u.asker(fmt.Sprint("etcd", i+1))
+		asks.becomes("db"+inDefault, primary)
+		asks.becomes("pg2"+inDefault, standby)
+		askers = append(askers, asks)
+	}
+	// A reader takes long enough for the row to reach the standby.
+	r.follow(tutorialStep{where: "on a", script: "sudo ctr task exec --exec-id read pg1 psql -h pg2 -Atc 'table notes'\n", output: "first\n"})
+
+	stopAndPromote, update := promotion[:2], promotion[2:]
+	r.follow(stopAndPromote...)
+	promoted := time.Now()
+	for _, asks := range askers {
+		asks.becomes("db"+inDefault, standby)
+	}
+	took := time.Since(promoted)
+	t.Logf("the name follows the promotion on all nodes after %s", took)
+	if took > 5*time.Second {
+		t.Error("the name does not follow within five seconds")
+	}
+	r.follow(update...)
+}
