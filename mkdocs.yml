@@ -14,6 +14,7 @@ nav:
   - Start: index.md
   - Guides:
       - Three machines with containerd: guides/containerd.md
+      - Run etcd and PostgreSQL on three machines: guides/clustered.md
       - Add Stellar to a Docker host: guides/existing-host.md
       - Publish your apps: proxy.md
       - Reach private apps from a laptop or a phone: guides/laptop.md
