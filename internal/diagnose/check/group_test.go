@@ -99,19 +99,15 @@ func TestOneFindingForOneCause(t *testing.T) {
 	}
 }
 
-// TestStatusCommandIsPrintedOnce checks that the command moves from a status check's reason to the fix.
+// TestStatusCommandIsPrintedOnce checks that the fix of a status check is no part of the finding's message.
 func TestStatusCommandIsPrintedOnce(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct{ reason, message, fix string }{
-		{"dockerd does not run; type `systemctl start docker`", "dockerd does not run", "systemctl start docker"},
-		{"it has expired; join again: stellar cluster join HOST", "it has expired", "join again: stellar cluster join HOST"},
-		{"it is damaged: first, on b: `one`; then: `two`", "it is damaged", "first, on b: `one`; then: `two`"},
-		{"no command: none", "no command: none", "journalctl -u stellar -n 50"},
-	} {
+	const problem = "dockerd does not run"
+	for fix, want := range map[string]string{"systemctl start docker": "systemctl start docker", "": "journalctl -u stellar -n 50"} {
 		f := healthy()
-		f.Status = []api.Check{{Name: cause.DockerNetwork, State: api.Warn, Reason: tt.reason}}
-		if found := Judge(f); len(found) != 1 || found[0].Message != tt.message || found[0].Mend != tt.fix {
-			t.Errorf("%s: got %+v", tt.reason, found)
+		f.Status = []api.Check{api.Check{Name: cause.DockerNetwork, State: api.Warn, Reason: problem}.WithFix(fix)}
+		if found := Judge(f); len(found) != 1 || found[0].Message != problem || found[0].Mend != want {
+			t.Errorf("with the fix %q: got %+v", fix, found)
 		}
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/engine/compose"
 )
 
@@ -22,7 +21,6 @@ import (
 // 28fd888c, it would also replace a plain network.
 type joiningAgent struct {
 	*apitest.Backend
-	server.DockerConnector
 	joinCase
 	changes chan string
 }
