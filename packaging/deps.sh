@@ -31,6 +31,7 @@ case "$what" in
   ci | all) needs+=([git]=git [nginx]=nginx [redis-server]=redis-server [/usr/lib/postgresql]=postgresql) ;;&
   all) needs+=([crun]=crun [clang]=clang [llvm-strip]=llvm [/usr/include/bpf/bpf_helpers.h]=libbpf-dev [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
     [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [socat]=socat [bird]=bird2 [vtysh]=frr [udevadm]=udev
+    [ansible-playbook]=ansible-core [/usr/lib/python3/dist-packages/apt]=python3-apt [xz]=xz-utils
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
   bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [haproxy]=haproxy [ssh]=openssh-client [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
