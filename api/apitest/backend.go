@@ -270,7 +270,10 @@ func (b *Backend) InitCluster(_ context.Context, s api.ClusterSpec) (api.Cluster
 	}
 	if _, ok := b.state.Cluster(); ok {
 		c, err := b.cluster()
-		return c, cmp.Or(err, s.CheckRepeat(c))
+		if err != nil {
+			return api.Cluster{}, err
+		}
+		return c, s.CheckRepeat(c)
 	}
 	s.Network, s.SubnetPrefix = cmp.Or(s.Network, api.DefaultClusterNetwork), cmp.Or(s.SubnetPrefix, api.DefaultSubnetPrefix)
 	if s.AllowFrom == "" {
