@@ -25,7 +25,6 @@ func TestAttach(t *testing.T) {
 			n.reaches("a", b.Address)
 			n.reaches("b", a.Address)
 			n.reaches("a", "192.0.2.254")
-			// Like ctr, the test leaves a container the machine's host name.
 			if out, err := n.exec("a", "sh", "-c", "busybox hostname -i"); err != nil || strings.TrimSpace(out) != a.Address {
 				t.Errorf("the container's own host name resolves to %q (%v), want %s", out, err, a.Address)
 			}

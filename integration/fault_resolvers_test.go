@@ -78,7 +78,7 @@ func TestFaultResolvers(t *testing.T) {
 	web, db := b.await("web-1", "attached").Address, c.start("db-1", "service", "db").Address
 	ask := c.asker("db-1")
 	want := map[string]string{"web-1": web, "web": web, "www": web, "db": db}
-	args := []string{"nas=192.0.2.77", "wiki=192.0.2.77", "db" + inDefault + "=" + db}
+	args := []string{"nas=192.0.2.77", "wiki=192.0.2.77", "db.default=" + db, "db" + inDefault + "=" + db}
 	for name, address := range want {
 		ask.becomes(name+inDefault, address)
 		args = append(args, name+"="+address)
@@ -90,10 +90,6 @@ func TestFaultResolvers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, kind := range resolverKinds {
-		args := args
-		if kind != "musl" { // which does not search for a name with a dot
-			args = append([]string{"db.default=" + db}, args...)
-		}
 		c.runContainer(testx.Run{
 			ID: kind, Image: debianName, Labels: networked(),
 			Flags: []string{"--mount", "type=bind,options=rbind:rw,dst=/lookup,src=" + dir,

@@ -3,6 +3,8 @@
 package integration
 
 import (
+	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -91,4 +93,21 @@ func TestCheckNamesMissingResolvConf(t *testing.T) {
 	if out, _ := n.run("check", "-o", "json"); strings.Contains(out, code) {
 		t.Errorf("check after the repair: %s", out)
 	}
+}
+
+// TestComposeWithGlobalDNS: with the setting dns in nerdctl.toml, a project's services resolve each other and the names
+// of that server. A service's own dns takes precedence.
+func TestComposeWithGlobalDNS(t *testing.T) {
+	t.Parallel()
+	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b.outside.Run(t, "ip", "address", "add", "192.0.2.253/32", "dev", "lo")
+	officeResolver(t, b.outside, "192.0.2.254:53", net.IPv4(192, 0, 2, 77))
+	officeResolver(t, b.outside, "192.0.2.253:53", net.IPv4(192, 0, 2, 78))
+	config := fmt.Sprintf("address = %q\ncgroup_manager = \"cgroupfs\"\ndns = [\"192.0.2.254\"]", b.containerd.Address)
+	b.env = append(b.env, "NERDCTL_TOML="+writeConfig(t, config))
+	b.project("shop", composeServer+"services: {app: {<<: *server}, db: {<<: *server, dns: [192.0.2.253]}}").compose("up", "-d")
+	b.gets("shop-app-1", map[string]string{"db": "db"})
+	b.gets("shop-db-1", map[string]string{"app": "app"})
+	b.asker("shop-app-1").becomes("nas.office.test", "192.0.2.77")
+	b.asker("shop-db-1").becomes("nas.office.test", "192.0.2.78")
 }

@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,24 +34,26 @@ var namingClients = []namingClient{
 
 // namingOption is what a user adds. In flags and names, % stands for the container's name.
 type namingOption struct {
-	name    string
-	flags   []string
-	ctr     bool     // ctr has the same flags
-	toml    string   // nerdctl.toml
-	names   []string // besides the container's name
-	conf    []string // in resolv.conf, besides Stellar's name server
-	hosts   string   // in hosts
-	ownDNS  bool     // Stellar's name server is not in resolv.conf
-	sidecar bool     // the files are those of a second container in its network namespace
-	old     bool     // nerdctl has not recorded its DNS flags
-	change  func(b *nerdctlBed, c namingClient, name string) (add, remove string)
+	name  string
+	flags []string
+	ctr   bool     // ctr has the same flags
+	toml  string   // nerdctl.toml
+	names []string // besides the container's name
+	// fullName is what `hostname -f` prints and a reverse lookup answers, without the network's domain; "": the name
+	fullName string
+	conf     []string // in resolv.conf, besides Stellar's name server
+	hosts    string   // in hosts
+	ownDNS   bool     // Stellar's name server is not in resolv.conf
+	sidecar  bool     // the files are those of a second container in its network namespace
+	old      bool     // nerdctl has not recorded its DNS flags
+	change   func(b *nerdctlBed, c namingClient, name string) (add, remove string)
 }
 
 var namingOptions = []namingOption{
 	{name: "plain", ctr: true},
-	{name: "hostname", flags: []string{"--hostname", "%-host"}, ctr: true, names: []string{"%-host"}},
+	{name: "hostname", flags: []string{"--hostname", "%-host"}, ctr: true, names: []string{"%-host"}, fullName: "%-host"},
 	{name: "labels", flags: []string{"--label", "stellar.io/hostname=%-label", "--label", "stellar.io/service=%-service", "--label", "stellar.io/aliases=%-a,%-b"},
-		ctr: true, names: []string{"%-label", "%-service", "%-a", "%-b"}},
+		ctr: true, names: []string{"%-label", "%-service", "%-a", "%-b"}, fullName: "%-label"},
 	{name: "search", flags: []string{"--dns-search", "corp.test", "--dns-option", "timeout:1"}, conf: []string{" stellar.internal corp.test", " timeout:1"}},
 	{name: "toml", toml: "dns_search = [\"corp.test\"]\ndns_opts = [\"ndots:2\"]\n", conf: []string{" stellar.internal corp.test", "options ndots:2\n"}},
 	{name: "dns", flags: []string{"--dns", "192.0.2.9"}, conf: []string{"nameserver 192.0.2.9\n"}, ownDNS: true},
@@ -61,7 +64,7 @@ var namingOptions = []namingOption{
 		b.must("rename", name, name+"-new")
 		return name + "-new", name
 	}},
-	{name: "relabel", flags: []string{"--label", "stellar.io/hostname=%-old"}, ctr: true, names: []string{"%-old"},
+	{name: "relabel", flags: []string{"--label", "stellar.io/hostname=%-old"}, ctr: true, names: []string{"%-old"}, fullName: "%-old",
 		change: func(b *nerdctlBed, c namingClient, name string) (add, remove string) {
 			id := name
 			if c.flags != nil {
@@ -107,6 +110,7 @@ func namesOfClients(t *testing.T, wanted func(client, option int) bool) {
 				peer.becomes(n+"."+strings.Replace(c.network, "default", "stellar", 1), address)
 			}
 			b.eventually(name+" has its files", func() error { return b.checkFiles(c, o, name) })
+			peer.reverseBecomes(address, fullNameOf(c, o, name))
 			if c.network != "default" && c.foreign {
 				b.asker(name).becomes(name, address)
 			}
@@ -117,6 +121,10 @@ func namesOfClients(t *testing.T, wanted func(client, option int) bool) {
 			}
 		}
 	}
+}
+
+func fullNameOf(c namingClient, o namingOption, name string) string {
+	return strings.ReplaceAll(cmp.Or(o.fullName, "%"), "%", name) + "." + c.network + ".stellar.internal"
 }
 
 func expand(list []string, name string) (out []string) {
@@ -225,6 +233,7 @@ func (b *nerdctlBed) checkFiles(c namingClient, o namingOption, name string) err
 		expect(hosts, "# stellar", false)
 	} else {
 		expect(hosts, " "+name+" ", true)
+		expect(hosts, "\n"+d.Address+" "+fullNameOf(c, o, name)+" ", true)
 		expect(hosts, "peer-", false)
 	}
 	if (d.ResolvConf == "own") != o.ownDNS || (d.ResolvConf == "stellar") == o.ownDNS {

@@ -188,7 +188,7 @@ func TestNames(t *testing.T) {
 }
 
 // TestServices: a service's name answers with the containers that are ready, wherever they run;
-// names can be set by hand.
+// names can be set by hand. The same cluster serves the checks of containers' identities.
 func TestServices(t *testing.T) {
 	t.Parallel()
 	nodes := startClusterOf(t, 2, nodeOptions{})
@@ -241,6 +241,11 @@ func TestServices(t *testing.T) {
 	asks.becomes("alias.stellar.internal", alone.Address)
 	b.cli("dns", "rm", "printer.stellar.internal")
 	asks.becomes("printer" + inDefault)
+
+	checkHostnames(asks, b)
+	checkJobsAreKnown(asks, b)
+	checkPausedReplica(asks, b)
+	checkNamespaces(a, b)
 }
 
 // checkHTTPProbeAndNamedPorts starts a container on b, and asks for its names on a.
