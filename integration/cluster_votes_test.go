@@ -138,7 +138,10 @@ func TestFiveVotersAfterUpgrade(t *testing.T) {
 	kill(five[1:3])
 	a.awaitStatus("leader WARN")
 	for _, n := range five[3:] {
-		n.returns()
+		n.startAgent()
+	}
+	for _, n := range five[3:] {
+		n.awaitReady()
 	}
 	a.token() // The three that run have elected a leader.
 	for _, n := range five[1:3] {

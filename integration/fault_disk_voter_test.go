@@ -53,8 +53,8 @@ func testFullVoter(t *testing.T, votersBuild string) {
 		n.refuses(7, "store entries", "raft", "demote", "-y", b.name)
 		n.refuses(7, "store entries", "raft", "remove", "-y", b.name)
 		n.refuses(7, "removal would lose quorum", "node", "rm", "-y", b.name)
-		n.refuses(7, "does not store new entries", "raft", "transfer-leader", full.name)
 	}
+	b.refuses(7, "does not store new entries", "raft", "transfer-leader", full.name)
 	b.refuses(7, "removal would lose quorum", "cluster", "leave", "-y")
 	wantFinding := func(n *node, code, fix string) {
 		t.Helper()
@@ -66,8 +66,7 @@ func testFullVoter(t *testing.T, votersBuild string) {
 	wantFinding(b, "quorum", "on node c: stellar check")
 	wantFinding(full, "disk-full", "")
 
-	demoter := current[len(current)-1] // the node with the full disk, unless it runs the release
-	demoter.changesVotes(a, "2 voters; the cluster tolerates no failure", "ab", "raft", "demote", full.name)
+	b.changesVotes(a, "2 voters; the cluster tolerates no failure", "ab", "raft", "demote", full.name)
 	a.refuses(7, "does not store new entries", "raft", "promote", full.name)
 
 	free()

@@ -112,10 +112,15 @@ func (n *Parts) refuseWorker() error {
 	return nil
 }
 
-// currentQuorum brings this node's replica up to date, and returns the leader's view. It waits for an election.
+// currentQuorum brings this node's replica up to date, and returns the leader's view. It waits for an election. It fails
+// at once while this node's log refuses writes, because the replica then cannot catch up.
 func (n *Parts) currentQuorum(ctx context.Context) (q membership.Quorum, err error) {
+	if diskErr := n.Store.QuickStats().DiskError; diskErr != nil {
+		return q, api.Errorf(api.CodeConflict, "this node cannot store entries in its Raft log: %w", diskErr).
+			WithHint("type the command on another control node, or free disk space on this one")
+	}
 	err = raftstore.Retry(ctx, func(ctx context.Context) error {
-		if err := n.catchUp(ctx); err != nil {
+		if err := n.Store.LinearizableRead(ctx); err != nil {
 			return err
 		}
 		var known bool
@@ -129,15 +134,6 @@ func (n *Parts) currentQuorum(ctx context.Context) (q membership.Quorum, err err
 		return q, n.NotLeading("")
 	}
 	return q, membership.Outcome(err)
-}
-
-// catchUp brings this node's replica up to date. A node whose log refuses writes applies no entry, so it makes do with
-// the state that it fetches periodically. An operator can then still demote or remove that node from the node itself.
-func (n *Parts) catchUp(ctx context.Context) error {
-	if n.Store.QuickStats().DiskError != nil {
-		return nil
-	}
-	return n.Store.LinearizableRead(ctx)
 }
 
 // undoDecision restores the earlier decision after a change of votes has failed, unless the change may have happened.
