@@ -41,7 +41,7 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 		Long: "HOST:PORT is the address of any server; the port defaults to 9640. Create the token on a\n" +
 			"server with `stellar cluster token create`. The token is read from a file or standard\n" +
 			"input, because other users can see command lines.\n\n" +
-			"Without an address, the node joins once by cluster.join and the secret of its configuration.\n\n" +
+			"Without an address, the node makes one attempt with cluster.join and cluster.secret-file.\n\n" +
 			"With --ssh, the command creates the token on that server itself, and HOST:PORT is optional.\n" +
 			"It then waits until this node is ready, and tests the path to the server.\n" + aboutDestination + "\n\n" +
 			"With --replace, this node takes over the place and the subnet of a dead member. Replacing\n" +

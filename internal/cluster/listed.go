@@ -113,7 +113,8 @@ func (l *listedMember) try(ctx context.Context, entry string) (answer bootstrap.
 func (l *listedMember) report(add membership.AddCheck) {
 	if a := l.foreign.Load(); a != nil {
 		add(checkListed, api.Err, fmt.Sprintf("the listed control node %s is in another cluster, %.12s", a.Entry, a.Cluster),
-			"if it was reinstalled, restore its backup there: "+hint.AsRoot("stellar cluster restore FILE").Elsewhere().Quoted()+
-				"; without a backup, move this machine to that cluster: "+hint.AsRoot("stellar agent reset", "stellar cluster join").Quoted())
+			"if other control nodes still have this cluster, reset that node; if all were reinstalled, restore a backup there: "+
+				hint.AsRoot("stellar cluster restore FILE").Elsewhere().Quoted()+
+				"; if there is no backup, move this machine to the new cluster: "+hint.AsRoot("stellar agent reset", "stellar cluster join").Quoted())
 	}
 }

@@ -68,6 +68,6 @@ func (c Config) validateList(bad func(key, format string, args ...any)) {
 	case len(entries) > 0 && c.Init:
 		bad("cluster.join", "the list excludes the flag --init: set cluster.founder instead")
 	case len(entries) > 0 && c.Role == RoleRouter:
-		bad("cluster.join", "an infrastructure router joins only by a token: remove the key")
+		bad("cluster.join", "an infrastructure router joins only by a token: remove cluster.join from its configuration")
 	}
 }

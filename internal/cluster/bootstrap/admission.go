@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -64,8 +65,8 @@ func (a *Admission) admit(ctx context.Context, from Key, r Request, census Censu
 	case own >= 0:
 		role, reply.Reached = api.RoleServer, answers[own].At
 	case r.Listed:
-		return api.Errorf(api.CodeUnreachable, "this machine is to be a control node, but answers at none of the addresses in that node's list").
-			WithHint("open this machine's node-to-node port (9640/tcp) in all firewalls, and give both machines the same cluster.join")
+		return api.Errorf(api.CodeUnreachable, "this machine is listed as a control node, but cannot be dialled at %s", strings.Join(a.Entries, ", ")).
+			WithHint("if one of those addresses is this machine's, open its port in all firewalls; otherwise add this machine to cluster.join there")
 	default:
 		if err := awaitListed(census, answers); err != nil {
 			return err

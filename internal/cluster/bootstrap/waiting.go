@@ -34,7 +34,7 @@ var fixes = []struct {
 	{errWrongSecret, "give this machine and %s the same secret file"},
 	{errNoSecret, "set cluster.join and cluster.secret-file on %s too, and check that file's mode"},
 	{errLimited, "give this machine and %s the same secret file; the limit ends by itself"},
-	{errOtherFounder, "if this lasts, give %s the same cluster.founder, and open this machine's port for it"},
+	{errOtherFounder, "if this lasts, `stellar status` on %s shows what it finds at its cluster.founder"},
 	{errUnresolved, "correct %s in cluster.join, or add the name to DNS"},
 	{errSilent, "start %s; if it runs, `stellar status` there shows the cause, or a firewall closes the port"},
 }
