@@ -6,6 +6,7 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -66,8 +67,22 @@ type listenPlace struct {
 	uplinks string // empty if the host lacks the address
 }
 
+// placeOf returns the place of a listen address. A wildcard stands for the source address of the default route.
 func placeOf(at netip.AddrPort) listenPlace {
-	return listenPlace{at, strings.Join(hostaddr.Uplinks(at.Addr()), " ")}
+	addr := at.Addr()
+	switch addr {
+	case netip.IPv4Unspecified():
+		addr = hostaddr.Outward()
+	case netip.IPv6Unspecified():
+		addr = cmp.Or(hostaddr.Outward(), hostaddr.OutwardIPv6())
+	}
+	return listenPlace{at, strings.Join(hostaddr.Uplinks(addr), " ")}
+}
+
+// AddressArrived reports whether the node has started before the host had an address, and the host has one now. The
+// node is then about to restart.
+func (d *Discovery) AddressArrived() bool {
+	return d.listens.uplinks == "" && d.wantedPlace().uplinks != ""
 }
 
 // followAddress restarts the node when it should listen at another address. It also restarts the node when the address
@@ -103,6 +118,9 @@ func (d *Discovery) followAddress(ctx context.Context) error {
 // wantedPlace returns where the node should listen now. The node keeps its address while any interface has it, unless
 // the host has gained the address that the setting "advertise" names. An address set with --listen is never replaced.
 func (d *Discovery) wantedPlace() listenPlace {
+	if d.listens.at.Addr().IsUnspecified() && d.listens.uplinks != "" {
+		return d.listens // A wildcard needs only the host's first address, which the node then publishes.
+	}
 	present := placeOf(d.listens.at)
 	if d.member.Config().Listen.IsValid() {
 		return present

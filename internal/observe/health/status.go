@@ -100,6 +100,11 @@ func (b *Backend) collect(ctx context.Context) api.StatusReport {
 		return r
 	}
 	r.Cluster = p.ClusterID()
+	if p.AddressArrived() { // At boot, Docker waits for the check "ready", and must not start containers during the restart.
+		add(api.CheckReady, api.Warn, "the host has got its address: restarting to listen there")
+		add(api.CheckLeader, api.Warn, "no leader yet: the node is not up")
+		return r
+	}
 	b.checkContainerd(p, add)
 	checkHold(p, b.Config.Hold.Deadline.Duration, add)
 	p.Report(ctx, add)
