@@ -71,7 +71,7 @@ explain_archive() {
 	fail "neither systemd nor OpenRC is running, so nothing would start the agent; nothing was changed. To install the archive by hand, type:
   mkdir -p stellar-archive && $(getter) $url/$name | tar -xzf - -C stellar-archive --strip-components 1
   sudo stellar-archive/setup install
-Then have this machine run \"stellar agent\" as root at each boot, before Docker starts."
+Then have this machine run \"stellar agent\" as root at each boot, before containerd and Docker start."
 }
 
 # getter prints the command that writes a URL's content to standard output.

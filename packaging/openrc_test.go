@@ -24,7 +24,7 @@ ip address add 192.0.2.1/24 dev eth0; ip route add default via 192.0.2.254
 busybox httpd -p 127.0.0.1:8000 -h /srv
 mkdir -p /run/openrc /etc/runlevels/default /etc/runlevels/off; touch /run/openrc/softlevel /etc/insserv.conf
 echo rc_cgroup_cleanup=YES >>/etc/rc.conf
-printf '#!/sbin/openrc-run\nsupervisor=supervise-daemon\ncommand=/usr/bin/containerd\n' >/etc/init.d/containerd
+printf '#!/sbin/openrc-run\nsupervisor=supervise-daemon\ncommand=/usr/bin/containerd\nstart_pre() { stellar version >/run/seen-by-containerd 2>&1 || true; }\n' >/etc/init.d/containerd
 printf '#!/sbin/openrc-run\nstart() { stellar version >/run/seen-by-docker 2>&1 || true; }\n' >/etc/init.d/docker
 chmod +x /etc/init.d/*; rc-update add containerd default; rc-update add docker default; openrc default`
 
@@ -68,7 +68,7 @@ func TestOpenRC(t *testing.T) {
 		{"rc-service stellar restart", true},
 		{"rc-service stellar stop; stellar version | grep 'no answer'; rc-service stellar start", true},
 		{"kill -KILL $(pgrep -f '^/usr/bin/stellar agent')", true},
-		{"openrc off; openrc default; grep 'Agent: *v0' /run/seen-by-docker", true},
+		{"openrc off; openrc default; for engine in containerd docker; do grep 'Agent: *v0' /run/seen-by-$engine; done", true},
 		{install("v0.2.0") + "; grep ^0.2.0 /usr/share/stellar/release", true},
 	} {
 		agent := b.pidsOf("agent")

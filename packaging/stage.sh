@@ -41,6 +41,7 @@ file 755 "$bin/stellar-cni-ipam" usr/lib/stellar/stellar-cni-ipam
 
 file 644 packaging/systemd/stellar.service usr/lib/systemd/system/stellar.service
 file 644 packaging/systemd/stellar-dns.service usr/lib/systemd/system/stellar-dns.service
+file 644 packaging/systemd/stellar-online.service usr/lib/systemd/system/stellar-online.service
 file 755 packaging/systemd/raise-limits usr/lib/stellar/raise-limits
 file 755 packaging/setup usr/lib/stellar/setup
 file 644 packaging/systemd/10-stellar.network usr/lib/systemd/network/10-stellar.network

@@ -48,8 +48,9 @@ func setting(t *testing.T, unit, key string) (words []string) {
 func TestUnitAddressFamilies(t *testing.T) {
 	t.Parallel()
 	want := map[string][]string{
-		"stellar.service":     {"AF_INET", "AF_INET6", "AF_NETLINK", "AF_PACKET", "AF_UNIX"},
-		"stellar-dns.service": {"AF_INET", "AF_INET6", "AF_UNIX"},
+		"stellar.service":        {"AF_INET", "AF_INET6", "AF_NETLINK", "AF_PACKET", "AF_UNIX"},
+		"stellar-dns.service":    {"AF_INET", "AF_INET6", "AF_UNIX"},
+		"stellar-online.service": {"AF_UNIX"},
 	}
 	units, err := filepath.Glob("systemd/*.service")
 	if err != nil {
