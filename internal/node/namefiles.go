@@ -63,6 +63,7 @@ type nameFiles struct {
 	resolver resolvconf.Resolver
 	offers   *feeder.Announcer
 	relays   *feeder.RelayKeeper
+	search   func() []string // the host's search domains
 }
 
 // nameFiles returns what mounts resolv.conf and hosts, nil where nobody answers names.
@@ -77,7 +78,8 @@ func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, p *parts) agent
 		}
 		return nil
 	})
-	return nameFiles{m, p.Resolver, p.offers.Load(), p.relays}
+	hasAddress := len(hostaddr.Uplinks(n.LocalAddress().Addr())) > 0
+	return nameFiles{m, p.Resolver, p.offers.Load(), p.relays, rememberSearch(n.opts.Config.DataDir, hasAddress, hostSearch, n.log)}
 }
 
 // Mount implements agent.NameFiles.
@@ -95,7 +97,7 @@ func (f nameFiles) Mount(ctx context.Context, n agent.Named) (agent.ResolvConf, 
 	c.Names = hostsNames(n, c.Domain)
 	c.Search = append(slices.Clone(c.Search), n.Search...)
 	if !n.NoHostSearch {
-		c.HostSearch = hostSearch()
+		c.HostSearch = f.search()
 	}
 	for _, e := range n.ExtraHosts {
 		if e.Addr == netsetup.RoutedGateway && n.Docker == nil { // plain nerdctl has taken it for host-gateway

@@ -121,10 +121,10 @@ func (d *Discovery) wantedPlace() listenPlace {
 	if d.listens.at.Addr().IsUnspecified() && d.listens.uplinks != "" {
 		return d.listens // A wildcard needs only the host's first address, which the node then publishes.
 	}
-	present := placeOf(d.listens.at)
-	if d.member.Config().Listen.IsValid() {
-		return present
+	if configured := d.member.Config().Listen; configured.IsValid() {
+		return placeOf(configured)
 	}
+	present := placeOf(d.listens.at)
 	preferred := d.member.ListenAddress()
 	isAdvertised := d.member.Config().AdvertiseCandidate() != "" && preferred.Addr() == d.member.Advertised().Addr()
 	if present.uplinks == "" || isAdvertised {

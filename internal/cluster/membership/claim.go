@@ -47,7 +47,7 @@ type Assignment struct {
 func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err error) {
 	defer func() { n.assigned = h }()
 	before, known := n.Remembered()
-	if known && n.cannotReachLeader() {
+	if known && n.cannotReachLeader(ctx) {
 		n.log.Info("using the previous subnet until the host has an address", "subnet", before.Subnet.Prefix)
 		return before, true, nil
 	}
@@ -84,9 +84,20 @@ func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err
 
 // cannotReachLeader reports whether the node has no node-to-node port, and is not the only voter. At boot containerd
 // waits for the agent, so the agent does not wait for an answer that cannot come.
-func (n *Member) cannotReachLeader() bool {
-	isOtherVoter := func(p raftstore.Peer) bool { return p.Voter && p.ID != n.id.ID }
-	return n.Port == nil && (n.Follows() || slices.ContainsFunc(n.Store.Peers(), isOtherVoter))
+func (n *Member) cannotReachLeader(ctx context.Context) bool {
+	if n.Port != nil {
+		return false
+	}
+	if n.Follows() {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	peers := n.Store.Peers()
+	for len(peers) == 0 && chans.Sleep(ctx, leaderPoll) { // Raft has not started yet.
+		peers = n.Store.Peers()
+	}
+	return slices.ContainsFunc(peers, func(p raftstore.Peer) bool { return p.Voter && p.ID != n.id.ID })
 }
 
 // awaitNextClaim waits for the delay, but returns early when a leader appears.

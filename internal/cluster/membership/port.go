@@ -29,6 +29,10 @@ func (n *Member) openPort(ctx context.Context) (err error) {
 		n.log.Warn("no node-to-node address yet: there is no default route, and --listen is not set")
 		return nil
 	}
+	if n.LocalAddress().Addr().IsUnspecified() {
+		n.log.Warn("no node-to-node address yet: there is no default route, and --listen is a wildcard")
+		return nil
+	}
 	l, err := n.listener(ctx, listen)
 	if err != nil {
 		return err
