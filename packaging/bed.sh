@@ -9,6 +9,7 @@
 #   bed.sh debian DIR    makes a fresh Debian with systemd, containerd and sshd in DIR
 # BED_ROOT names such a Debian to use instead of this machine's files. BED_MOUNTS lists directories
 # of this machine to mount in it, one SOURCE:TARGET a line. With BED_NO_SYSTEMD, PID 1 only reaps processes.
+# BED_DISK names a directory on a tmpfs that keeps the machine's files, so that a later bed boots from them.
 set -euo pipefail
 . "$(dirname "$0")/machine.sh"
 
@@ -31,8 +32,11 @@ fi
 
 mount --make-rprivate /
 mount -t tmpfs -o mode=755 tmpfs "$1"
-mkdir "$1"/{upper,work,root}
-mount -t overlay overlay -o "lowerdir=${BED_ROOT:-/},upperdir=$1/upper,workdir=$1/work" "$1/root"
+disk=${BED_DISK:-$1}
+first_boot=
+[ -e "$disk/upper" ] || first_boot=1
+mkdir -p "$disk"/{upper,work,containerd} "$1/root"
+mount -t overlay overlay -o "lowerdir=${BED_ROOT:-/},upperdir=$disk/upper,workdir=$disk/work" "$1/root"
 cd "$1/root"
 mount -t proc proc proc
 # The kernel's settings are everybody's, those of the network this machine's own.
@@ -47,18 +51,18 @@ mount -t tmpfs -o mode=755 tmpfs run
 mount -t tmpfs -o mode=1777 tmpfs tmp
 # containerd makes overlays of its own, for which this one is no place.
 mkdir -p var/lib/containerd etc/systemd/system var/lib/stellar-bed
-mount -t tmpfs tmpfs var/lib/containerd
+mount --bind "$disk/containerd" var/lib/containerd
 # What this machine has of its own, for the tests to list.
-mkdir var/lib/stellar-bed/changed
-mount --bind "$1/upper" var/lib/stellar-bed/changed
+mkdir -p var/lib/stellar-bed/changed
+mount --bind "$disk/upper" var/lib/stellar-bed/changed
 while IFS=: read -r source target; do
   [ -z "$source" ] || { mkdir -p "./$target" && mount --bind "$source" "./$target"; }
 done <<<"${BED_MOUNTS-}"
-if [ -n "${BED_ROOT-}" ]; then
+if [ -n "$first_boot" ] && [ -n "${BED_ROOT-}" ]; then
   tr -d - </proc/sys/kernel/random/uuid >etc/machine-id
   echo bed >etc/hostname
 fi
-rm -rf var/lib/stellar etc/stellar usr/sbin/policy-rc.d
+[ -z "$first_boot" ] || rm -rf var/lib/stellar etc/stellar usr/sbin/policy-rc.d
 # Nothing starts by itself but what a test installs.
 cat >etc/systemd/system/bed.target <<'END'
 [Unit]

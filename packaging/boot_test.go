@@ -1,0 +1,223 @@
+//go:build release
+
+package packaging
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// bootUnits makes a bed boot like a server with Docker. The unit dhcp.service ends when the test creates /run/leased.
+// The unit docker.service has the dependencies of Docker's own unit, and records the agent's listeners at its start.
+const bootUnits = `cd /etc/systemd/system
+cat >dhcp.service <<'END'
+[Unit]
+Before=network-online.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sh -c 'until [ -e /run/leased ]; do sleep 0.05; done'
+END
+cat >docker.service <<'END'
+[Unit]
+Wants=network-online.target containerd.service
+After=network-online.target containerd.service
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sh -c 'ss -Hltn >/run/listeners-seen-by-docker'
+END
+mkdir -p bed.target.wants network-online.target.wants
+ln -s ../dhcp.service network-online.target.wants/
+ln -s ../docker.service /lib/systemd/system/containerd.service bed.target.wants/
+cp -P multi-user.target.wants/stellar*.service bed.target.wants/`
+
+// firstLookup is a program that reads resolv.conf only at its start, as nginx does. Its argument is a name.
+const firstLookup = `{ ip link show eth0; nslookup -type=a "$0.default.stellar.internal."; echo finished; } >/dev/shm/first 2>&1; exec httpd -f -h /www`
+
+// uplinkMTU is below Ethernet's, as at several cloud providers.
+const uplinkMTU = "1400"
+
+// server is a bed whose disk outlives it.
+type server struct {
+	*bed
+	lan     *testx.NetNS
+	disk    string
+	number  int
+	boots   int
+	address string
+}
+
+// TestBootWithSlowNetwork cuts the power of two machines with the package. Each boots alone, and gets its address only
+// after containerd has restarted its containers.
+func TestBootWithSlowNetwork(t *testing.T) {
+	need.Root(t)
+	need.Programs(t, "busybox", "ss")
+	lan := testx.NewLAN(t, 0).Outside
+	voter := installServer(t, lan, 1, "listen = \"0.0.0.0:9640\"\nmetrics-listen = \"192.168.77.1:9642\"\n")
+	worker := installServer(t, lan, 2, "")
+	voter.run("stellar", "cluster", "init")
+	token := strings.TrimSpace(voter.run("stellar", "cluster", "token", "create", "--role", "node"))
+	worker.run("sh", "-c", `echo "$0" | stellar cluster join "$1:9640" --token-file -`, token, voter.address)
+	const restartAlways = "containerd.io/restart.status=running"
+	voter.runLookup("backend", "proxy", restartAlways)
+	worker.runLookup("proxy", "backend", restartAlways)
+	worker.runLookup("job", "backend")
+	backend, _ := voter.await("backend")
+	proxy, _ := worker.await("proxy")
+	voter.says(proxy, "grep", "-r", "proxy", "/var/lib/stellar/dns")
+	worker.says(backend, "grep", "-r", "backend", "/var/lib/stellar/dns")
+	voter.cutPower()
+	worker.cutPower()
+
+	t.Log("a machine without an address and without a leader holds the container that containerd restarts")
+	worker.boot()
+	worker.foundAtOnce("proxy", backend)
+	worker.says("lan.test", inContainer("proxy", "cat", "/etc/resolv.conf")...)
+	worker.says("until the host has an address", "journalctl", "-u", "stellar", "-o", "cat")
+
+	t.Log("a container that starts while the agent adopts the host's address is held too, and Docker waits for that")
+	worker.lease()
+	worker.says("address has changed", "journalctl", "-u", "stellar", "-o", "cat")
+	worker.run("ctr", "task", "start", "--detach", "--null-io", "job")
+	worker.foundAtOnce("job", backend)
+	worker.says(worker.address+":9640", "cat", "/run/listeners-seen-by-docker")
+
+	t.Log("the only voter boots likewise, and keeps its address in the cluster meanwhile")
+	voter.boot()
+	voter.foundAtOnce("backend", proxy)
+	voter.says(voter.address, "stellar", "node", "ls")
+	voter.lease()
+	voter.says("address has changed", "journalctl", "-u", "stellar", "-o", "cat")
+	worker.fetches("proxy", "backend")
+	voter.fetches("backend", "proxy")
+	voter.says("stellar_", "busybox", "wget", "-q", "-O", "-", "http://"+voter.address+":9642/metrics")
+	voter.cutPower()
+
+	t.Log("a restart of the agent, as in an upgrade, leaves containerd alone; at shutdown the agent stops last")
+	containerd := worker.run("systemctl", "show", "-P", "MainPID", "containerd")
+	worker.run("systemctl", "restart", "stellar")
+	if now := worker.run("systemctl", "show", "-P", "MainPID", "containerd"); now != containerd {
+		t.Errorf("containerd was process %s, and is %s", containerd, now)
+	}
+	if stoppedEarlier := worker.run("systemctl", "show", "-P", "Before", "stellar"); !strings.Contains(stoppedEarlier, "containerd.service") {
+		t.Errorf("at shutdown, only these units stop before the agent: %s", stoppedEarlier)
+	}
+	worker.run("systemctl", "stop", "stellar", "containerd", "docker")
+
+	t.Log("containerd brings the agent along")
+	worker.run("systemctl", "start", "containerd")
+	worker.run("systemctl", "is-active", "stellar")
+
+	const override = "mkdir -p /etc/systemd/system/stellar.service.d; printf '[Service]\\nExecStart=\\nExecStart=%s\\n' >/etc/systemd/system/stellar.service.d/broken.conf"
+	for _, broken := range []struct{ how, script string }{
+		{"fails", "echo nonsense >>/etc/stellar/config.toml"},
+		{"hangs", fmt.Sprintf(override, "/bin/sleep infinity")},
+		{"is masked", "systemctl mask stellar"},
+		{"is removed", "systemctl unmask stellar; dpkg --remove stellar"},
+	} {
+		t.Log("containerd and Docker start although the agent", broken.how)
+		worker.run("sh", "-ec", broken.script)
+		worker.cutPower()
+		worker.boot()
+		worker.lease()
+		worker.says("finished", inContainer("proxy", "cat", "/dev/shm/first")...)
+		worker.awaitActive("docker")
+	}
+}
+
+// installServer installs the package on a new machine of the LAN.
+func installServer(t *testing.T, lan *testx.NetNS, number int, config string) *server {
+	t.Helper()
+	s := &server{lan: lan, disk: t.TempDir(), number: number, address: fmt.Sprintf("192.168.77.%d", number)}
+	if err := unix.Mount("tmpfs", s.disk, "tmpfs", 0, "mode=755"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := unix.Unmount(s.disk, unix.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	s.bed = bootSystemd(t, "BED_DISK="+s.disk)
+	s.run("sh", "-ec", fmt.Sprintf(`hostname node%[1]d; rm -f /etc/machine-id /etc/resolv.conf
+		printf '%%032d\n' %[1]d >/etc/machine-id; ln -s /run/resolv.conf /etc/resolv.conf; systemctl start containerd`, number))
+	s.lease()
+	s.registry()
+	s.run("ctr", "image", "pull", webImage)
+	s.run("dpkg", "-i", s.put(debs(t)[0]))
+	if err := os.WriteFile(s.path("/etc/stellar/config.toml"), []byte(config), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s.run("systemctl", "restart", "stellar")
+	s.run("sh", "-ec", bootUnits)
+	return s
+}
+
+// lease plugs the machine into the LAN, and does what a DHCP client does.
+func (s *server) lease() {
+	s.t.Helper()
+	port := fmt.Sprintf("port%d-%d", s.number, s.boots)
+	s.lan.Run(s.t, "ip", "link", "add", port, "master", "lan", "up", "type", "veth", "peer", "name", "eth0", "netns", strconv.Itoa(s.pid))
+	s.run("sh", "-ec", `ip link set eth0 mtu $1 up; ip address add $0/24 dev eth0; ip route add default via 192.168.77.254
+		printf 'search lan.test\nnameserver 192.168.77.254\n' >/run/resolv.conf; touch /run/leased`, s.address, uplinkMTU)
+}
+
+// cutPower kills all processes of the machine at once.
+func (s *server) cutPower() {
+	s.t.Helper()
+	if err := unix.Kill(s.pid, unix.SIGKILL); err != nil {
+		s.t.Fatal(err)
+	}
+	wait.Until(s.t, "the machine is off", func() error {
+		if unix.Kill(s.pid, 0) == nil {
+			return fmt.Errorf("process %d exists", s.pid)
+		}
+		return nil
+	})
+}
+
+// boot starts the machine from its disk, without a network, and waits for containerd.
+func (s *server) boot() {
+	s.t.Helper()
+	s.boots++
+	s.bed = startBed(s.t, "systemd", "BED_DISK="+s.disk)
+	s.awaitActive("containerd")
+}
+
+func (s *server) awaitActive(unit string) {
+	s.t.Helper()
+	wait.Until(s.t, unit+" is active", func() error {
+		_, err := s.try("systemctl", "is-active", unit)
+		return err
+	})
+}
+
+// runLookup starts a container with the program firstLookup.
+func (s *server) runLookup(id, name string, labels ...string) {
+	s.t.Helper()
+	args := []string{"ctr", "run", "--detach", "--null-io", "--label", "stellar.io/network=true"}
+	for _, label := range labels {
+		args = append(args, "--label", label)
+	}
+	s.run(append(args, webImage, id, "sh", "-c", firstLookup, name)...)
+}
+
+// foundAtOnce checks that a container's program has started with its interface, and that its first lookup gave want.
+func (s *server) foundAtOnce(id, want string) {
+	s.t.Helper()
+	read := inContainer(id, "cat", "/dev/shm/first")
+	s.says("finished", read...)
+	first := s.run(read...)
+	if !strings.Contains(first, "mtu "+uplinkMTU) || !strings.Contains(first, "Address: "+want+"\n") {
+		s.t.Fatalf("%s did not start with MTU %s and the answer %s:\n%s\n%s", id, uplinkMTU, want, first, s.run("journalctl", "-o", "short-precise"))
+	}
+}
