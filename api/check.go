@@ -21,7 +21,7 @@ type CheckFinding struct {
 	Subject  string `json:"subject"` // an interface, a range, a node, a container
 	Message  string `json:"message"` // what was seen
 	Mend     string `json:"mend"`    // what to type
-	// Caveat belongs to Mend. An older agent leaves this field and the following ones empty.
+	// Caveat belongs to Mend.
 	Caveat Caveat `json:"caveat,omitzero"`
 	// Origin identifies the fault from which the subject suffers, such as a firewall's chain or an external service. It is
 	// set only where several subjects can share a fault.

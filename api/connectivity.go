@@ -143,13 +143,12 @@ type ConnectivityResult struct {
 
 // ConnectivityEndpoint is an endpoint that a test uses.
 type ConnectivityEndpoint struct {
-	Namespace string     `json:"namespace"`
-	Container string     `json:"container"`
-	Ifname    string     `json:"ifname"`
-	Address   netip.Addr `json:"address"`
-	MTU       int        `json:"mtu"`
-	Own       bool       `json:"own"` // made for the test, and gone after it
-	// Network and IPv6Address are not set by all earlier releases.
+	Namespace   string     `json:"namespace"`
+	Container   string     `json:"container"`
+	Ifname      string     `json:"ifname"`
+	Address     netip.Addr `json:"address"`
+	MTU         int        `json:"mtu"`
+	Own         bool       `json:"own"` // made for the test, and gone after it
 	Network     string     `json:"network,omitempty"`
 	IPv6Address netip.Addr `json:"ipv6Address,omitzero"`
 	// Listens says that it accepts connections at TCP port 9, and closes them.

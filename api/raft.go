@@ -101,7 +101,7 @@ type RaftStats struct {
 	// of Raft.
 	Followers *RaftFollowers `json:"followers"`
 	Following *RaftFollowing `json:"following"`
-	// Replica says how current this node's copy of the replicated state is. It is empty from an older agent.
+	// Replica says how current this node's copy of the replicated state is.
 	Replica ReplicaState `json:"replica,omitempty"`
 }
 

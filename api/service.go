@@ -86,7 +86,7 @@ type ServiceInstance struct {
 // ServiceList is the state of compose services on all nodes.
 type ServiceList struct {
 	Items []ServiceInstance `json:"items"` // sorted by project, service, node and name
-	// Silent lists the nodes that did not report their services, because they are unreachable or run an old release.
+	// Silent lists the nodes that did not report their services, because they are unreachable.
 	// Their services appear in Items with the state ServiceUnknown.
 	Silent []SilentNode `json:"silent,omitempty"`
 	// DockerContainers lists all of the answering node's Docker containers. Of other nodes, it lists the containers in

@@ -59,7 +59,7 @@ type TraceHop struct {
 	Detail    string     `json:"detail"`
 	Code      string     `json:"code,omitempty"`  // the cause, of what is not OK
 	Mend      string     `json:"mend,omitempty"`  // a command that ends it
-	Caveat    Caveat     `json:"caveat,omitzero"` // of Mend; an older agent sends none
+	Caveat    Caveat     `json:"caveat,omitzero"` // of Mend
 }
 
 // TraceCause is why packets do not arrive.
@@ -70,7 +70,7 @@ type TraceCause struct {
 	Message string `json:"message"`
 	Mend    string `json:"mend"`
 	Hop     int    `json:"hop"`
-	Caveat  Caveat `json:"caveat,omitzero"` // of Mend; an older agent sends none
+	Caveat  Caveat `json:"caveat,omitzero"` // of Mend
 }
 
 // Trace is the way of a packet from one end to the other, and back.
@@ -160,9 +160,9 @@ type TraceSide struct {
 	Counters []TraceCounter
 	Probe    *TraceProbe
 	// Port is the result of TraceSideSpec.Connect, or says whether an answering container listens on
-	// TraceSideSpec.Port. It is nil if the node has not looked, as with earlier releases.
+	// TraceSideSpec.Port. It is nil if the node has not looked.
 	Port *TraceHop
-	// Answer is the result of TraceSideSpec.Resolve. It is nil if the resolver has not answered, and with earlier releases.
+	// Answer is the result of TraceSideSpec.Resolve. It is nil if the resolver has not answered.
 	Answer *TraceAnswer
 }
 

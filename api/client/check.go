@@ -16,8 +16,7 @@ func (c *Client) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport,
 	return wire.ToCheck(m), c.fail(ctx, err)
 }
 
-// CheckPorts finds the rule of the answering server's firewall that closes its ports for new nodes. An agent of an
-// earlier release answers with all findings of CheckHost.
+// CheckPorts finds the rule of the answering server's firewall that closes its ports for new nodes.
 func (c *Client) CheckPorts(ctx context.Context) ([]api.CheckFinding, error) {
 	m, err := c.check.Check(ctx, &stellarv1.CheckRequest{OnlyPorts: true})
 	return wire.ToCheck(m).Items, c.fail(ctx, err)

@@ -47,7 +47,7 @@ func (c *Client) LendEndpoints(ctx context.Context, t api.ConnectivityTest, do f
 }
 
 // LendForCheck is LendEndpoints for one temporary endpoint in the default network, and one in another
-// network if the node has a subnet there. Earlier releases lend two in the default network, and only to servers.
+// network if the node has a subnet there.
 func (c *Client) LendForCheck(ctx context.Context, network string, limit time.Duration, do func(api.ConnectivityLoan)) error {
 	return c.lend(ctx, &stellarv1.ConnectivityLendRequest{Own: true, Limit: durationpb.New(limit), Network: network}, do)
 }

@@ -24,7 +24,7 @@ func (c *Client) RaftStats(ctx context.Context) (api.RaftStats, error) {
 	return wire.ToRaftStats(m), c.fail(ctx, err)
 }
 
-// ReplicaState returns how current the node's replica is, or "" if the agent is too old to tell. It needs no leader.
+// ReplicaState returns how current the node's replica is. It needs no leader.
 func (c *Client) ReplicaState(ctx context.Context) (api.ReplicaState, error) {
 	m, err := c.raft.Stats(ctx, &stellarv1.RaftStatsRequest{ReplicaOnly: true})
 	return api.ReplicaState(m.GetReplica()), c.fail(ctx, err)

@@ -21,7 +21,7 @@ func (h *handler) PublicAddresses(context.Context, *peerv1.PublicAddressesReques
 	return &peerv1.PublicAddressesResponse{Addresses: wire.Each(addrs, netip.Addr.String)}, rpc.Error(err)
 }
 
-// PublicAddresses returns the first 64 public addresses of the peer's host. A peer of an earlier release refuses the call.
+// PublicAddresses returns the first 64 public addresses of the peer's host.
 func (c *Client) PublicAddresses(ctx context.Context) (addrs []netip.Addr, err error) {
 	m, err := c.peer.PublicAddresses(ctx, &peerv1.PublicAddressesRequest{})
 	if err != nil {

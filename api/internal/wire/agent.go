@@ -12,7 +12,7 @@ var checkStates = map[api.CheckState]stellarv1.CheckState{
 	api.Err:  stellarv1.CheckState_CHECK_STATE_ERR,
 }
 
-// AutoNetwork stands for api.ClusterSpec.AutoNetwork in the field network, where earlier agents refuse it.
+// AutoNetwork stands for api.ClusterSpec.AutoNetwork in the field network.
 const AutoNetwork = "auto"
 
 // FromStatus makes the message of a report.

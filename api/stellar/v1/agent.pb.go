@@ -206,11 +206,11 @@ type Check struct {
 	State CheckState             `protobuf:"varint,2,opt,name=state,proto3,enum=stellar.v1.CheckState" json:"state,omitempty"`
 	// Why; also set on OK where a figure says more, e.g. "containerd 2.1.4".
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The reason without its fix. It is set if the state is not OK or there is a fix, except by older agents.
+	// The reason without its fix. It is set if the state is not OK or there is a fix.
 	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
 	// What to do about the problem, if the agent knows.
 	Fix string `protobuf:"bytes,5,opt,name=fix,proto3" json:"fix,omitempty"`
-	// The component works, and the warning is about something on which it depends. Older agents do not set it.
+	// The component works, and the warning is about something on which it depends.
 	Serving       bool `protobuf:"varint,6,opt,name=serving,proto3" json:"serving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

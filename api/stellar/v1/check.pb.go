@@ -178,7 +178,7 @@ type CheckFinding struct {
 	Message string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
 	// What to type.
 	Mend string `protobuf:"bytes,6,opt,name=mend,proto3" json:"mend,omitempty"`
-	// Belongs to mend. Older agents set neither this field nor the following ones.
+	// Belongs to mend.
 	Caveat *Caveat `protobuf:"bytes,7,opt,name=caveat,proto3" json:"caveat,omitempty"`
 	// The fault from which the subject suffers, where several subjects can share one.
 	Origin string `protobuf:"bytes,8,opt,name=origin,proto3" json:"origin,omitempty"`

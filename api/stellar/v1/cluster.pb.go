@@ -299,7 +299,7 @@ type Removal struct {
 	SubnetState string `protobuf:"bytes,4,opt,name=subnet_state,json=subnetState,proto3" json:"subnet_state,omitempty"`
 	// What is left to do, each in one line.
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// Absent if the node had no vote, and with an older agent.
+	// Absent if the node had no vote.
 	Quorum        *RaftQuorum `protobuf:"bytes,6,opt,name=quorum,proto3" json:"quorum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1186,7 +1186,7 @@ type ConnectivityProbe struct {
 	Mtu uint32 `protobuf:"varint,4,opt,name=mtu,proto3" json:"mtu,omitempty"`
 	// Send DNS queries instead of echo requests.
 	Dns bool `protobuf:"varint,5,opt,name=dns,proto3" json:"dns,omitempty"`
-	// After the echo requests, connect to TCP port 9. Earlier releases only ping.
+	// After the echo requests, connect to TCP port 9.
 	Tcp bool `protobuf:"varint,6,opt,name=tcp,proto3" json:"tcp,omitempty"`
 	// With tcp: the target listens there, so a refusal is a failure.
 	Listens       bool `protobuf:"varint,7,opt,name=listens,proto3" json:"listens,omitempty"`

@@ -27,8 +27,7 @@ type EndpointsListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// containerd namespace; empty: all.
 	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Those of every node of the cluster. A node of an older version answers for
-	// itself alone.
+	// Those of every node of the cluster.
 	AllNodes      bool `protobuf:"varint,2,opt,name=all_nodes,json=allNodes,proto3" json:"all_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -32,8 +32,7 @@ type NetworksCreateRequest struct {
 	// containerd namespaces that may use it; "*" stands for all.
 	Namespaces []string `protobuf:"bytes,5,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	// Sources outside the cluster that may connect to container addresses: "none", "private",
-	// "any", or IPv4 prefixes separated by commas. Empty: "private", or "none" if internal;
-	// "any", with a notice, while a member is too old for the setting.
+	// "any", or IPv4 prefixes separated by commas. Empty: "none".
 	AllowFrom string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	// Each node with Docker keeps a network of Docker with this name, which is its part of this one.
 	Docker bool `protobuf:"varint,7,opt,name=docker,proto3" json:"docker,omitempty"`

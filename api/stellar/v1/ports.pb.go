@@ -33,11 +33,9 @@ type PortsAddRequest struct {
 	Network string `protobuf:"bytes,4,opt,name=network,proto3" json:"network,omitempty"`
 	// Only check whether the port would be accepted.
 	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// The clients outside the cluster that may connect; any: all; empty: the port keeps its list. An older agent
-	// ignores this field, so first check that the answer to a dry run has the list.
+	// The clients outside the cluster that may connect; any: all; empty: the port keeps its list.
 	AllowFrom string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
-	// NODE, NODE/PROJECT or NODE/NAME: the target to which the port is pinned; empty: the port keeps its pin. An
-	// older agent ignores this field, so first check that the answer to a dry run has a pin.
+	// NODE, NODE/PROJECT or NODE/NAME: the target to which the port is pinned; empty: the port keeps its pin.
 	Pin string `protobuf:"bytes,7,opt,name=pin,proto3" json:"pin,omitempty"`
 	// Whether the port may hide its clients' addresses; missing: as before for the same target, and otherwise no.
 	Masquerade    *bool `protobuf:"varint,8,opt,name=masquerade,proto3,oneof" json:"masquerade,omitempty"`

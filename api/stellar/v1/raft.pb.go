@@ -117,13 +117,13 @@ type RaftPeer struct {
 	CommitIndex uint64 `protobuf:"varint,6,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
 	// Entries; negative: not known.
 	TrailsLeaderBy int64 `protobuf:"varint,7,opt,name=trails_leader_by,json=trailsLeaderBy,proto3" json:"trails_leader_by,omitempty"`
-	// 0: not known, as with an older agent.
+	// 0: not known.
 	Term uint64 `protobuf:"varint,8,opt,name=term,proto3" json:"term,omitempty"`
 	// Since the member and a leader last heard each other. Absent: not known.
 	LastContact *durationpb.Duration `protobuf:"bytes,9,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"`
 	// An operator has demoted the member, so the leader gives it no vote.
 	Demoted bool `protobuf:"varint,10,opt,name=demoted,proto3" json:"demoted,omitempty"`
-	// Only in the answer to a change. An older agent sets neither field.
+	// Only in the answer to a change.
 	Quorum        *RaftQuorum `protobuf:"bytes,11,opt,name=quorum,proto3" json:"quorum,omitempty"`
 	Warning       string      `protobuf:"bytes,12,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -307,7 +307,7 @@ func (x *RaftQuorum) GetTolerates() int32 {
 
 type RaftStatsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The answer needs only the field replica, so the agent asks no other node. An older agent ignores this field.
+	// The answer needs only the field replica, so the agent asks no other node.
 	ReplicaOnly   bool `protobuf:"varint,1,opt,name=replica_only,json=replicaOnly,proto3" json:"replica_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -378,7 +378,7 @@ type RaftStatsResponse struct {
 	Followers *RaftFollowers `protobuf:"bytes,17,opt,name=followers,proto3" json:"followers,omitempty"`
 	// Absent on a member of Raft.
 	Following *RaftFollowing `protobuf:"bytes,18,opt,name=following,proto3" json:"following,omitempty"`
-	// How current this node's replica is: "current", "leaderless" or "not-caught-up". An older agent leaves it empty.
+	// How current this node's replica is: "current", "leaderless" or "not-caught-up".
 	Replica       string `protobuf:"bytes,30,opt,name=replica,proto3" json:"replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -23,7 +23,7 @@ const (
 
 type RoutesListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only the routes to this node, by name. Older agents ignore it.
+	// Only the routes to this node, by name.
 	Node          string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -70,11 +70,11 @@ func (x *ServicesListRequest) GetProject() string {
 type ServicesListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Items []*ServiceInstance     `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
-	// The nodes that are unreachable or too old to report. Their services have the state unknown.
+	// The nodes that are unreachable. Their services have the state unknown.
 	Silent []*SilentNode `protobuf:"bytes,2,rep,name=silent,proto3" json:"silent,omitempty"`
 	// Only if the request names no project.
 	External []*ExternalService `protobuf:"bytes,3,rep,name=external,proto3" json:"external,omitempty"`
-	// Docker's containers with their networks. Earlier releases omit them.
+	// Docker's containers with their networks.
 	DockerContainers []*ContainerNetworks `protobuf:"bytes,4,rep,name=docker_containers,json=dockerContainers,proto3" json:"docker_containers,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

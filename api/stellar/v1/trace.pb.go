@@ -276,7 +276,7 @@ type TraceHop struct {
 	Detail string `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`
 	Code   string `protobuf:"bytes,8,opt,name=code,proto3" json:"code,omitempty"`
 	Mend   string `protobuf:"bytes,9,opt,name=mend,proto3" json:"mend,omitempty"`
-	// Belongs to mend. Older agents do not set it.
+	// Belongs to mend.
 	Caveat        *Caveat `protobuf:"bytes,10,opt,name=caveat,proto3" json:"caveat,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -390,7 +390,7 @@ type TraceCause struct {
 	Message string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	Mend    string                 `protobuf:"bytes,5,opt,name=mend,proto3" json:"mend,omitempty"`
 	Hop     int32                  `protobuf:"varint,6,opt,name=hop,proto3" json:"hop,omitempty"`
-	// Belongs to mend. Older agents do not set it.
+	// Belongs to mend.
 	Caveat        *Caveat `protobuf:"bytes,7,opt,name=caveat,proto3" json:"caveat,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -570,20 +570,19 @@ type TraceSideRequest struct {
 	// The local end answers to what the remote one has sent.
 	Answering bool `protobuf:"varint,5,opt,name=answering,proto3" json:"answering,omitempty"`
 	// Only try a TCP connection between temporary endpoints of the two ends' nodes, and
-	// answer with that hop. Earlier releases answer with their whole part.
+	// answer with that hop.
 	Handshake bool `protobuf:"varint,6,opt,name=handshake,proto3" json:"handshake,omitempty"`
 	// The TCP port of the end that answers; 0: all traffic.
 	Port uint32 `protobuf:"varint,7,opt,name=port,proto3" json:"port,omitempty"`
 	// Only for Probe: connect from the local end to the port of the remote end, instead of sending echo requests.
 	Connect bool `protobuf:"varint,8,opt,name=connect,proto3" json:"connect,omitempty"`
 	// Only say whether the local end's address is on a LAN of the node: with one hop if it is, and with none if not.
-	// Earlier releases answer with their whole part.
 	Lan bool `protobuf:"varint,9,opt,name=lan,proto3" json:"lan,omitempty"`
 	// Only inspect the external service that the local end is, and answer with its hops.
 	External bool `protobuf:"varint,10,opt,name=external,proto3" json:"external,omitempty"`
 	// The node is the exit of the local end's node. Only answer with the hops from the tunnel to the remote end.
 	Exit bool `protobuf:"varint,11,opt,name=exit,proto3" json:"exit,omitempty"`
-	// Only for Probe: resolve this name as the local end does, and return only the answer. Earlier releases return no answer.
+	// Only for Probe: resolve this name as the local end does, and return only the answer.
 	Resolve       string `protobuf:"bytes,12,opt,name=resolve,proto3" json:"resolve,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -715,7 +714,7 @@ type TraceSideResponse struct {
 	Static     bool                   `protobuf:"varint,8,opt,name=static,proto3" json:"static,omitempty"`
 	Counters   []*TraceCounter        `protobuf:"bytes,9,rep,name=counters,proto3" json:"counters,omitempty"`
 	Probe      *TraceProbe            `protobuf:"bytes,10,opt,name=probe,proto3" json:"probe,omitempty"`
-	// The result of connect, or whether the answering container listens on the port. Earlier releases omit it.
+	// The result of connect, or whether the answering container listens on the port.
 	Port *TraceHop `protobuf:"bytes,11,opt,name=port,proto3" json:"port,omitempty"`
 	// The result of resolve. It is missing if the resolver has not answered.
 	Answer *TraceAnswer `protobuf:"bytes,12,opt,name=answer,proto3" json:"answer,omitempty"`

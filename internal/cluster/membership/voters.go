@@ -129,6 +129,7 @@ func (a *targetAdopter) exceededTarget() (target int, exceeded bool) {
 		return 0, false
 	}
 	q := n.QuorumOf(n.localPeers())
+	// A restored backup may list members with their old versions.
 	hasOlderMember := slices.ContainsFunc(n.otherNodes(), func(m ipam.Node) bool { return m.Version.Level() < ipam.VotersLevel })
 	return q.ReachedTarget(), q.ReachedTarget() > q.Target && !hasOlderMember
 }

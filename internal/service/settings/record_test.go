@@ -13,16 +13,14 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore"
 )
 
 const testNode ipam.NodeID = "0000000000000000000000000000000a"
 
-// testCluster applies commands to a state, unless they are above the level of its oldest member.
+// testCluster applies commands to a state.
 type testCluster struct {
 	t     *testing.T
 	state *ipam.State
-	level int
 }
 
 func (c *testCluster) View(fn func(*ipam.State)) { fn(c.state) }
@@ -31,9 +29,6 @@ func (c *testCluster) Propose(_ context.Context, first ipam.Command, more ...ipa
 	data, err := ipam.Envelope{Commands: append([]ipam.Command{first}, more...)}.Encode()
 	if err != nil {
 		return err
-	}
-	if level, _, _ := ipam.EntryLevel(data); level > c.level {
-		return raftstore.ErrOldMember
 	}
 	out, err := c.state.Apply(c.state.Index()+1, data)
 	for _, r := range out.Results {
@@ -52,7 +47,7 @@ func (c *testCluster) must(first ipam.Command, more ...ipam.Command) {
 // newTestCluster has the networks proxy, which the default network reaches, and back. The container traefik is in both,
 // and db only in back.
 func newTestCluster(t *testing.T) *testCluster {
-	c := &testCluster{t: t, state: ipam.New(), level: ipam.Level}
+	c := &testCluster{t: t, state: ipam.New()}
 	c.must(ipam.InitCluster{ClusterID: string(testNode), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("10.64.0.0/12"), SubnetBits: 22},
 		ipam.RegisterNode{Node: testNode, Name: "home", MachineID: "a", Address: "192.0.2.1:9640", Version: ipam.VersionOf("1"), Mode: ipam.ModeBridge},
 		ipam.ClaimSubnet{Node: testNode, Network: ipam.DefaultNetwork})
