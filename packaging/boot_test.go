@@ -214,10 +214,15 @@ func (s *server) runLookup(id, name string, labels ...string) {
 // foundAtOnce checks that a container's program has started with its interface, and that its first lookup gave want.
 func (s *server) foundAtOnce(id, want string) {
 	s.t.Helper()
-	read := inContainer(id, "cat", "/dev/shm/first")
-	s.says("finished", read...)
-	first := s.run(read...)
+	var first string
+	wait.Until(s.t, id+" has made its first lookup", func() (err error) {
+		first, err = s.try(inContainer(id, "cat", "/dev/shm/first")...)
+		if err == nil && !strings.Contains(first, "finished") { // ctr may also lose a short program's output.
+			err = fmt.Errorf("so far it has written %q", first)
+		}
+		return err
+	})
 	if !strings.Contains(first, "mtu "+uplinkMTU) || !strings.Contains(first, "Address: "+want+"\n") {
-		s.t.Fatalf("%s did not start with MTU %s and the answer %s:\n%s\n%s", id, uplinkMTU, want, first, s.run("journalctl", "-o", "short-precise"))
+		s.t.Fatalf("%s did not start with MTU %s and the answer %s:\n%s\n%s", id, uplinkMTU, want, first, s.run("journalctl", "-u", "stellar", "-o", "short-precise"))
 	}
 }
