@@ -310,7 +310,7 @@ func TestMatrixTokens(t *testing.T) {
 		}
 		_, err = peerapi.NewClient(l.HTTP, "http://node", "node").Join(t.Context(), peerapi.JoinRequest{
 			TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: id.Node, Name: id.Name, MachineID: id.Name,
-			Address: "127.0.0.1:1", Version: "1", Mode: ipam.ModeBridge, Time: time.Now(), Follow: true,
+			Address: "127.0.0.1:1", Version: string(ipam.VersionOf("1")), Mode: ipam.ModeBridge, Time: time.Now(), Follow: true,
 		})
 		return err
 	}

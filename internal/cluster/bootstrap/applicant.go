@@ -66,7 +66,8 @@ func (a *Applicant) Run(ctx context.Context, report func(error)) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if repeats++; err.Error() != last {
+		repeats++
+		if err.Error() != last {
 			last, repeats = err.Error(), 0
 			report(err)
 		}

@@ -40,7 +40,8 @@ func TestFounderNeedsTwoEqualAnswers(t *testing.T) {
 		machine := &foundingRecorder{}
 		a := &Applicant{Entries: []string{"own", "other"}, Founder: "own", Key: Key{1}, Machine: machine}
 		a.Ask = func(_ context.Context, entry string, _ Request) (answer Answer) {
-			if answer.Key = a.Key; entry == "other" {
+			answer.Key = a.Key
+			if entry == "other" {
 				answer, answers = answers[0], answers[1:]
 			}
 			answer.Entry = entry

@@ -118,7 +118,8 @@ func (a simAgent) ask(ctx context.Context, entry string, r Request) Answer {
 
 func (a simAgent) Listen(_ context.Context, respond Responder) (err error) {
 	a.sim.locked(func() {
-		if err = errSilent; a.alive() && a.machine.cluster == "" {
+		err = errSilent
+		if a.alive() && a.machine.cluster == "" {
 			a.machine.respond, err = respond, nil
 		}
 	})
@@ -138,7 +139,8 @@ func (a simAgent) Found(context.Context) (err error) {
 	a.closePort()
 	s.delay()
 	s.locked(func() {
-		if err = errSilent; !a.alive() {
+		err = errSilent
+		if !a.alive() {
 			return
 		}
 		id := fmt.Sprint("cluster-", s.next())
@@ -285,7 +287,8 @@ func (s *simulation) injectFault() {
 		s.wipe(m)
 		s.start(m, false)
 	default:
-		if m.cutOff = false; m.key == (Key{}) {
+		m.cutOff = false
+		if m.key == (Key{}) {
 			s.start(m, false)
 		}
 	}
