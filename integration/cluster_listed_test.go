@@ -93,7 +93,9 @@ func TestClusterFormsFromConfiguration(t *testing.T) {
 		m.awaitPacket(early[i].Container, early[(i+1)%len(all)].Address)
 		m.wantRole(map[bool]string{true: api.RoleServer, false: api.RoleNode}[i < len(listed)])
 	}
-	founder.wantListed("10.64.0.0/12", "network", "ls")
+	if out := founder.cli("network", "ls"); !strings.Contains(out, "10.64.0.0/12") {
+		t.Errorf("the cluster lacks the configured range:\n%s", out)
+	}
 
 	j.reinstallsFounder(founder)
 	j.staysOutAfterReset(worker)
