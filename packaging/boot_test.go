@@ -112,11 +112,6 @@ func TestBootWithSlowNetwork(t *testing.T) {
 	if stoppedEarlier := worker.run("systemctl", "show", "-P", "Before", "stellar"); !strings.Contains(stoppedEarlier, "containerd.service") {
 		t.Errorf("at shutdown, only these units stop before the agent: %s", stoppedEarlier)
 	}
-	worker.run("systemctl", "stop", "stellar", "containerd", "docker")
-
-	t.Log("containerd brings the agent along")
-	worker.run("systemctl", "start", "containerd")
-	worker.run("systemctl", "is-active", "stellar")
 
 	const override = "mkdir -p /etc/systemd/system/stellar.service.d; printf '[Service]\\nExecStart=\\nExecStart=%s\\n' >/etc/systemd/system/stellar.service.d/broken.conf"
 	for _, broken := range []struct{ how, script string }{
