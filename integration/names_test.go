@@ -180,10 +180,11 @@ func TestNames(t *testing.T) {
 	if got, err := asks.ask("web" + inDefault); err != nil || !slices.Equal(got, both) {
 		t.Errorf("with its agent dead web is %v, %v; want %v", got, err, both)
 	}
-	b.host.Run(t, "ip", "link", "set", "eth0", "down")
+	// A link that goes down would take its routes along, and without an agent the containers would then stay unreachable.
+	b.host.Run(t, "nft", "table ip off { chain in { type filter hook prerouting priority -400; iifname eth0 drop; }; }")
 	t.Logf("its machine dead: its replica is gone after %s", asks.becomes("web"+inDefault, here.Address))
 	asks.becomes(idB+inDefault, there.Address)
-	b.host.Run(t, "ip", "link", "set", "eth0", "up")
+	b.host.Run(t, "nft", "delete table ip off")
 	t.Logf("back after %s", asks.becomes("web"+inDefault, both...))
 }
 

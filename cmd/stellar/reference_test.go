@@ -55,7 +55,7 @@ func TestReferenceHasEverything(t *testing.T) {
 	cli := read(cliPage)
 	for _, want := range []string{
 		"\n## stellar\n", "\n## stellar cluster token create\n", "| `-o, --output string` | output format: table, wide, json or name (default table) |\n",
-		"[`snapshot`](#stellar-raft-snapshot)", "## stellar cluster join\n\nArguments: `HOST:PORT`\n", "Alias: `remove`.",
+		"[`snapshot`](#stellar-raft-snapshot)", "## stellar cluster join\n\nArguments: `[HOST:PORT]`\n", "Alias: `remove`.",
 		"\n| Troubleshooting | |\n", "```\nstellar node drain home\n", "```\nleaked  ",
 	} {
 		if !strings.Contains(cli, want) {
