@@ -7,7 +7,6 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/internal/base/chans"
 )
 
@@ -74,9 +73,16 @@ func (b *Backend) awaitReady(ctx context.Context, member <-chan struct{}) {
 	}
 }
 
+// scanner is the part of agent.Agent that awaitScan observes.
+type scanner interface {
+	Adopted() <-chan struct{}
+	Settled() <-chan struct{}
+	Containerd() (connected bool, since time.Time, err error)
+}
+
 // awaitScan waits until the agent has looked at the containers once, or has found that containerd is not running. At
 // boot, systemd starts containerd and Docker only after READY.
-func awaitScan(ctx context.Context, a *agent.Agent) {
+func awaitScan(ctx context.Context, a scanner) {
 	if !chans.Wait(ctx, a.Adopted()) {
 		return
 	}

@@ -2,31 +2,45 @@ package health
 
 import (
 	"context"
-	"os"
-	"path/filepath"
+	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
-// TestReadyWaitsOnlyForStartedContainerd checks that the agent does not delay a Docker that has yet to start containerd.
+// unsettledAgent is an agent that never finishes its first scan.
+type unsettledAgent struct {
+	adopted     chan struct{}
+	unreachable error
+}
+
+func (a unsettledAgent) Adopted() <-chan struct{} { return a.adopted }
+
+func (unsettledAgent) Settled() <-chan struct{} { return nil }
+
+func (a unsettledAgent) Containerd() (bool, time.Time, error) {
+	return a.unreachable == nil, time.Time{}, a.unreachable
+}
+
+// TestReadyWaitsOnlyForStartedContainerd checks that the agent does not delay a containerd that starts after READY.
 func TestReadyWaitsOnlyForStartedContainerd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var b Backend
-		b.Config.Containerd.Address = filepath.Join(t.TempDir(), "containerd.sock")
-		waits := func() bool {
+		waits := func(a unsettledAgent) bool {
 			ctx, cancel := context.WithTimeout(t.Context(), readyPause)
 			defer cancel()
-			b.awaitScan(ctx, make(chan struct{}))
+			awaitScan(ctx, a)
 			return ctx.Err() != nil
 		}
-		if waits() {
-			t.Error("READY waits for a containerd without a socket")
+		adopted, noSocket := make(chan struct{}), errors.New("no socket")
+		if !waits(unsettledAgent{adopted, noSocket}) {
+			t.Error("READY does not wait until the agent can hold containers")
 		}
-		if err := os.WriteFile(b.Config.Containerd.Address, nil, 0o600); err != nil {
-			t.Fatal(err)
+		close(adopted)
+		if waits(unsettledAgent{adopted, noSocket}) {
+			t.Error("READY waits for a containerd that does not run")
 		}
-		if !waits() {
+		if !waits(unsettledAgent{adopted, nil}) {
 			t.Error("READY does not wait for the scan of a started containerd")
 		}
 	})
