@@ -4,15 +4,11 @@ package integration
 
 import (
 	"testing"
-
-	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestGoingBack takes an upgraded member back to the latest release by the steps of the manual.
 // The server still runs that release.
 func TestGoingBack(t *testing.T) {
-	t.Parallel()
-	need.Root(t)
 	j := newJourney(t)
 	old := nodeOptions{build: lastRelease.build(t)}
 	server, home := j.newMachine(old).atPublic(1), j.newMachine(nodeOptions{}).atSite(j.newSite(10), 12)

@@ -243,7 +243,7 @@ func procedures() []procedure {
 			"leases": "-laptop 172.16.4.9 -web 172.31.0.34", "services": "-web", "leaseNames": "-web", "placements": "-c db", // the admitter records them for the new node in the same entry
 		},
 	}, {
-		name: "add", sections: []string{"Adding a machine", "Adding machines by cloud-init or Ansible"}, do: applying(tokenCmd(9), joinCmd(9)),
+		name: "add", sections: []string{"Adding a machine", "Adding machines by cloud-init or Ansible", "Cloned machines"}, do: applying(tokenCmd(9), joinCmd(9)),
 		want: outcome{"nodes": "+j", "tokens": "+9 void", "subnets": "+j 172.16.20.0/22 +j 172.30.0.128/27 +j 172.31.0.160/27"},
 	}, {
 		name: "drain", sections: []string{"Draining"}, do: applying(DrainNode{nodeID(2), true}), want: outcome{"nodes": "-c +c draining"},
