@@ -161,6 +161,9 @@ func removeStale(path string) error {
 		c.Close()
 		return fmt.Errorf("socket %s: %w", path, ErrInUse)
 	}
+	if errors.Is(err, fs.ErrNotExist) { // The listener has just closed and removed its socket.
+		return nil
+	}
 	if !errors.Is(err, unix.ECONNREFUSED) {
 		return fmt.Errorf("socket %s: cannot tell whether it is in use: %w", path, err)
 	}

@@ -318,3 +318,30 @@ func TestCloseLeavesWhatIsNotOurs(t *testing.T) {
 		t.Errorf("the other's file is gone: %v", err)
 	}
 }
+
+// TestListenWhilePredecessorCloses opens the socket as a successor does. The predecessor may remove its socket at any step of
+// an attempt, which must then succeed or be worth repeating.
+func TestListenWhilePredecessorCloses(t *testing.T) {
+	t.Parallel()
+	dir, err := os.MkdirTemp("", "handover") // The path of t.TempDir may be too long for a socket.
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	path := filepath.Join(dir, "s")
+	present, err := ListenInDir(path, "")
+	for round := 0; err == nil && round < 2000; round++ {
+		closed := make(chan error, 1)
+		go func(predecessor *Listener) { closed <- predecessor.Close() }(present)
+		for err = ErrInUse; errors.Is(err, ErrInUse); {
+			present, err = ListenInDir(path, "")
+		}
+		err = errors.Join(err, <-closed)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := present.Close(); err != nil {
+		t.Error(err)
+	}
+}

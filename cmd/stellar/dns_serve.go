@@ -89,7 +89,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, _ io.Writer) error {
 	g.Go(func() error { return s.Run(ctx) })
 	g.Go(func() error {
 		defer cancel()
-		l, err := c.listen(ctx)
+		l, err := c.listen(ctx, passed != nil)
 		if err != nil {
 			return err
 		}
@@ -134,14 +134,16 @@ func releaseMemory() {
 }
 
 // listen waits for the process before to let the socket go. It does not make the socket's directory:
-// where that is removed, Stellar has left this machine.
-func (c *dnsServe) listen(ctx context.Context) (*server.Listener, error) {
+// where that is removed, Stellar has left this machine. A successor retries after any other error, because
+// port 53 would close with it.
+func (c *dnsServe) listen(ctx context.Context, isSuccessor bool) (*server.Listener, error) {
 	for end := time.Now().Add(socketPatience); ; {
 		l, err := server.ListenInDir(c.socket, "stellar")
 		if errors.Is(err, os.ErrNotExist) {
 			return nil, fmt.Errorf("socket directory (created by the agent): %w", err)
 		}
-		if err == nil || !errors.Is(err, server.ErrInUse) || time.Now().After(end) {
+		mayRetry := isSuccessor || errors.Is(err, server.ErrInUse)
+		if err == nil || !mayRetry || time.Now().After(end) {
 			return l, err
 		}
 		if !chans.Sleep(ctx, socketRetry) {
