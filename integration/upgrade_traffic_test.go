@@ -94,7 +94,7 @@ func upgradeStreams(t *testing.T, a *machine, b *dockerBed) (allowed, forbidden 
 	meshed, staged := peer(a.node, a.in("mesh", "meshed")), peer(b.node, b.node.in("staging", "staged"))
 	remote, managed := peer(b.node, b.node.start("remote")), startManagedPeer(t, b, "mesh")
 	remoteEcho, webEcho := remote.echo(t, 7000), web.echo(t, 7000)
-	a.forward("2200/udp", "remote:7000")
+	a.forward("2200/udp", "remote:7000", "--yes") // An old agent cannot tell what the port makes public.
 	outside := udpPeer{ns: netns.NsHandle(a.outside.FD)}
 	a.outside.Run(t, "ip", "route", "add", web.address, "via", "192.0.2.1")
 
