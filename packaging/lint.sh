@@ -111,9 +111,10 @@ step_tiers() {
 }
 
 # new_lines prints FILE:LINE for each line that was added or changed since the commit base, and FILE for each untracked file.
+# -l0 lifts git's limit on the number of files, beyond which every line of a moved file would count as new.
 new_lines() {
   repo ls-files --others --exclude-standard &&
-    repo diff --unified=0 --find-renames --no-color --no-ext-diff --src-prefix=a/ --dst-prefix=b/ "$base" | awk '
+    repo diff --unified=0 --find-renames -l0 --no-color --no-ext-diff --src-prefix=a/ --dst-prefix=b/ "$base" | awk '
       /^\+\+\+ b\// { file = substr($0, 7) }
       /^@@ / {
         count = split(substr($3, 2), hunk, ",") == 2 ? hunk[2] : 1
