@@ -44,7 +44,8 @@ func (h clusterHandler) Join(ctx context.Context, m *stellarv1.ClusterJoinReques
 // checkJoin refuses what cannot be right; no error repeats the token.
 func checkJoin(s api.JoinSpec) error {
 	host, port, err := net.SplitHostPort(s.Address)
-	isAddress := err == nil && host != "" && port != "" && len(s.Address) <= maxName+8
+	hasHostAndPort := err == nil && host != "" && port != ""
+	isAddress := hasHostAndPort && len(s.Address) <= maxName+8
 	byConfiguration := s.Address == "" && s.Token == ""
 	switch {
 	case !isAddress && !byConfiguration:

@@ -27,7 +27,7 @@ const (
 	checkListed = "cluster-join"
 )
 
-// listedMember is what a member does with the list of control nodes in its configuration: it admits machines by the secret,
+// listedMember uses the list of control nodes in a member's configuration: it admits machines by the secret,
 // and looks for its cluster at those addresses.
 type listedMember struct {
 	member   *membership.Member

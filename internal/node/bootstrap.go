@@ -3,8 +3,35 @@ package node
 import (
 	"context"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/bootstrap"
 )
+
+// awaitCluster returns when the data directory has a cluster.
+func (n *Node) awaitCluster(ctx context.Context) error {
+	if chans.Closed(n.Initialized) {
+		return nil
+	}
+	if lost := n.Lost(); lost != nil {
+		n.setPhase(lost.Error())
+	} else if n.IsRouter() {
+		n.setPhase("waiting for `stellar cluster join`")
+		n.log.Info("no cluster yet: waiting for `stellar cluster join`")
+	} else if n.local.JoinsByItself() {
+		n.applyToListed(ctx)
+	} else if n.opts.Config.Init {
+		spec := n.local.Joiner.Unattended()
+		spec.AllowFrom = n.opts.Config.InitAllowFrom
+		return n.local.Init(ctx, spec)
+	} else {
+		n.setPhase("waiting for `stellar cluster init` or `stellar cluster join`")
+		n.log.Info("no cluster yet: waiting for `stellar cluster init` or `stellar cluster join`")
+	}
+	if !chans.Wait(ctx, n.Initialized) {
+		return ctx.Err()
+	}
+	return nil
+}
 
 // applyToListed founds or joins the cluster that the configuration lists. Until then, the node's phase says what is missing.
 func (n *Node) applyToListed(ctx context.Context) {

@@ -203,32 +203,6 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// awaitCluster returns when the data directory has a cluster.
-func (n *Node) awaitCluster(ctx context.Context) error {
-	if chans.Closed(n.Initialized) {
-		return nil
-	}
-	if lost := n.Lost(); lost != nil {
-		n.setPhase(lost.Error())
-	} else if n.IsRouter() {
-		n.setPhase("waiting for `stellar cluster join`")
-		n.log.Info("no cluster yet: waiting for `stellar cluster join`")
-	} else if n.local.JoinsByItself() {
-		n.applyToListed(ctx)
-	} else if n.opts.Config.Init {
-		spec := n.local.Joiner.Unattended()
-		spec.AllowFrom = n.opts.Config.InitAllowFrom
-		return n.local.Init(ctx, spec)
-	} else {
-		n.setPhase("waiting for `stellar cluster init` or `stellar cluster join`")
-		n.log.Info("no cluster yet: waiting for `stellar cluster init` or `stellar cluster join`")
-	}
-	if !chans.Wait(ctx, n.Initialized) {
-		return ctx.Err()
-	}
-	return nil
-}
-
 // start brings the parts up in their order: what the replicated state says of
 // this node, what the kernel has, what the journal says; then everybody works.
 func (n *Node) start(ctx context.Context, g *errgroup.Group) error {

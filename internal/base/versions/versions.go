@@ -5,7 +5,7 @@ package versions
 import "k8s.io/apimachinery/pkg/util/version"
 
 // Older reports whether text names a version before minimum, which must be a valid version. A text that is no version, such
-// as that of a development build, is not older.
+// as a development build's, is not older.
 func Older(text, minimum string) bool {
 	v, err := version.ParseGeneric(text)
 	return err == nil && v.LessThan(version.MustParseGeneric(minimum))

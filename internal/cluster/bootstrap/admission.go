@@ -17,7 +17,7 @@ import (
 // TokenLife is how long a token of an Admission is valid.
 const TokenLife = 5 * time.Minute
 
-// Census is what a member knows about its cluster.
+// Census describes a member's cluster, as that member's replica shows it.
 type Census struct {
 	Cluster   string
 	IsControl bool // this member is a control node

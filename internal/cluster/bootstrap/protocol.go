@@ -2,7 +2,7 @@
 // nodes, and a shared secret.
 //
 // An Applicant runs on a machine without a cluster, and either founds one or asks for a join token. An Admission runs on
-// a member, and hands out those tokens. The join itself is that of package joining. Client and Handler carry the
+// a member, and hands out those tokens. Package joining then performs the join. Client and Handler carry the
 // messages, and authenticate both sides by the secret.
 //
 // The package runs in the agent. Start reading at applicant.go.

@@ -68,7 +68,7 @@ func (d *Detector) resolve(ctx context.Context, id ipam.NodeID, newStart <-chan 
 	}
 }
 
-// running returns those of a node's starts that answer. It leaves the newest start out if no other start answers, so an
+// running returns the node's starts that answer. It leaves the newest start out if no other start answers, so an
 // ordinary restart costs one handshake.
 func (d *Detector) running(ctx context.Context, starts []peer.Sighting) []peer.Sighting {
 	if starts[0].Node == d.self {
@@ -82,7 +82,7 @@ func (d *Detector) running(ctx context.Context, starts []peer.Sighting) []peer.S
 	return append(running, d.revisit(ctx, starts[newest:])...)
 }
 
-// revisit greets the starts concurrently, and returns those that answer. It forgets a silent start, unless a connection
+// revisit greets the starts concurrently, and returns the starts that answer. It forgets a silent start, unless a connection
 // with that start is still open: a copy that was only cut off for a moment would make no new handshake.
 func (d *Detector) revisit(ctx context.Context, starts []peer.Sighting) (answered []peer.Sighting) {
 	var mu sync.Mutex // guards answered

@@ -48,7 +48,7 @@ type Config struct {
 	Logger    *slog.Logger // nil: discard
 	Start     Start        // of this agent; it goes into every greeting
 
-	// Certificate, if not nil, is presented in place of that of TLS, by a machine that is no member yet.
+	// Certificate, if not nil, replaces the certificate in TLS. A machine that is no member yet sets it.
 	Certificate *tls.Certificate
 
 	// Generation returns a number for the cluster's generation as this node knows it,

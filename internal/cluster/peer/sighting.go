@@ -18,7 +18,7 @@ var errOtherStart = errors.New("another start of the node answers")
 // maxSightingAddresses bounds the addresses of a Sighting, so that they fit into a greeting.
 const maxSightingAddresses = 3
 
-// Sighting is what one handshake has shown of a running agent.
+// Sighting describes a running agent, as one handshake has shown it.
 type Sighting struct {
 	Peer
 	// Addresses are the agent's own addresses, and the address at which it appeared to this node.
