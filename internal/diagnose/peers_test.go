@@ -72,7 +72,7 @@ func TestWallToNode(t *testing.T) {
 			Local:  api.TraceEnd{Kind: api.TraceContainer, Address: netip.MustParseAddr(tt.from)},
 			Remote: api.TraceEnd{Kind: api.TraceHost, Address: netip.MustParseAddr("172.16.4.1")}, SameNode: tt.sameNode,
 		})
-		if w.Mend != tt.mend {
+		if w.Fix.Text != tt.mend {
 			t.Errorf("%+v: %+v", tt, w)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/egress"
@@ -75,9 +76,16 @@ func (p *parts) guestRefusal(src, dst netip.Addr) (trace.Wall, error) {
 	n, _ := p.networkOf(dst)
 	var allowed ipam.AllowFrom
 	p.View(func(s *ipam.State) { allowed = s.AllowFrom(n.Name) })
+	return guestWall(n.Name, allowed, src, bridge), nil
+}
+
+// guestWall describes a network's refusal of a source on one of Docker's bridges.
+func guestWall(network string, allowed ipam.AllowFrom, src netip.Addr, bridge string) trace.Wall {
+	fix := admissionFix(network, strings.Replace(string(allowed), string(ipam.AllowPrivate), src.String(), 1), src)
+	fix.Caveat = fix.Caveat.And(cause.Caveat{Effect: "it closes them to other private addresses"})
 	return trace.Wall{
 		Rule: fmt.Sprintf("%s is on Docker's bridge %s, and network %s admits other Docker networks only if --allow-from names their addresses in place of private; "+
-			"published ports are not affected; the fix opens every port of the network's containers to that address, and closes them to other private addresses", src, bridge, n.Name),
-		Mend: fmt.Sprintf("stellar network set %s --allow-from %s", n.Name, strings.Replace(string(allowed), string(ipam.AllowPrivate), src.String(), 1)),
-	}, nil
+			"published ports are not affected", src, bridge, network),
+		Fix: fix,
+	}
 }

@@ -73,7 +73,7 @@ func (b *Backend) traceIPv6(ctx context.Context, p *parts, prefix ula.Prefix, f 
 	if f.Answering && f.Remote.Kind == api.TraceOutside {
 		f.Ingress = trace.Wall{
 			Rule: "IPv6 clients outside the cluster reach a container only at published ports",
-			Mend: "publish the port with the label stellar.io/publish, and connect to the host's address",
+			Fix:  cause.Fix{Text: "publish the port with the label stellar.io/publish, and connect to the host's address"},
 		}
 	}
 	f.UseIPv6(prefix, netsetup.IPv6Gateway)

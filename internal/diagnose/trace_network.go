@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
@@ -73,9 +74,9 @@ func wallOf(plan networks.Plan, f *trace.Facts) (w trace.Wall) {
 	w.Rule = v.String()
 	switch v.Reason {
 	case netsetup.NotGranted:
-		w.Mend = grantFix(v.From, v.To, f.Port)
+		w.Fix.Text = grantFix(v.From, v.To, f.Port)
 	case netsetup.NoWayOut:
-		w.Mend = egressFix(v.From)
+		w.Fix.Text = egressFix(v.From)
 	}
 	return w
 }
@@ -94,8 +95,15 @@ func ingressOf(network string, allowed ipam.AllowFrom, source netip.Addr, member
 		wider = string(allowed) + "," + wider
 	}
 	return trace.Wall{
-		Rule: fmt.Sprintf("network %s accepts no connection from %s to a container's address (--allow-from %s); published ports are not affected; "+
-			"the fix opens every port of the network's containers to that address", network, source, allowed),
-		Mend: fmt.Sprintf("stellar network set %s --allow-from %s", network, wider),
+		Rule: fmt.Sprintf("network %s accepts no connection from %s to a container's address (--allow-from %s); published ports are not affected", network, source, allowed),
+		Fix:  admissionFix(network, wider, source),
+	}
+}
+
+// admissionFix returns the fix that gives a network an allow-list with one more source.
+func admissionFix(network, allowList string, source netip.Addr) cause.Fix {
+	return cause.Fix{
+		Text:   fmt.Sprintf("stellar network set %s --allow-from %s", network, allowList),
+		Caveat: cause.Caveat{Effect: fmt.Sprintf("the fix opens every port of the network's containers to %s", source)},
 	}
 }

@@ -60,9 +60,18 @@ func (j *judgement) ingress() {
 		if i == maxOpenNetworks-1 && len(open) > maxOpenNetworks {
 			more = fmt.Sprintf("; so do %d more networks", len(open)-maxOpenNetworks)
 		}
-		j.warn(cause.AllowFrom, n.Name,
+		j.warnFix(cause.AllowFrom, n.Name,
 			fmt.Sprintf("a neighbour of the public address %s can reach every port of the containers of network %s, which accepts any source%s", public, n.Name, more),
-			fmt.Sprintf("stellar network set %s --allow-from %s", n.Name, ipam.AllowNone))
+			closingFix(n.Name))
+	}
+}
+
+// closingFix returns the fix that empties a network's allow-list.
+func closingFix(network string) cause.Fix {
+	return cause.Fix{
+		Text: fmt.Sprintf("stellar network set %s --allow-from %s", network, ipam.AllowNone),
+		Caveat: cause.Caveat{Effect: "the fix cuts off all clients outside the cluster that connect to a container's own address, but not those of published or forwarded ports; " +
+			"to keep a client, give its address in place of none"},
 	}
 }
 

@@ -40,7 +40,7 @@ func Names(f *Facts) []api.TraceHop {
 		}
 		hooks := []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "input"}}
 		if w := p.judge(f.Host.Filters, f.door(), query, hooks, cause.DNSUnreachable); w.state == api.TraceBroken {
-			v = worst(v, brokenFix(w.code, cause.Fix{Text: w.mend, Caveat: w.caveat}, "the queries of %s are dropped: %s", f.Local, w.detail))
+			v = worst(v, brokenFix(w.code, w.fix, "the queries of %s are dropped: %s", f.Local, w.detail))
 		}
 	}
 	switch {

@@ -80,9 +80,11 @@ type Facts struct {
 // Wall is what the cluster's networks say of the way; zero: both ends are in one, or no
 // network has to do with it.
 type Wall struct {
-	Rule string // which decides
-	Mend string // the command that opens the way; "": it is open
+	Rule string    // which decides
+	Fix  cause.Fix // opens the path; zero if the path is open
 }
+
+func (w Wall) blocks() bool { return w.Fix.Text != "" }
 
 // Tunnel leads to a node on another link.
 type Tunnel struct {

@@ -41,7 +41,7 @@ var faults = []struct {
 	{"container route elsewhere", cause.ContainerRoute, there(func(f *Facts) { f.Guest.Route = via("0.0.0.0/0", "10.0.0.1", "eth1") })},
 	{"container route elsewhere, to an isolated network", cause.NetworkApart, there(func(f *Facts) {
 		f.Guest.Route = via("0.0.0.0/0", "10.0.0.1", "eth1")
-		f.Wall = Wall{Rule: "networks front and back are isolated", Mend: "stellar network allow front back"}
+		f.Wall = Wall{Rule: "networks front and back are isolated", Fix: cause.Fix{Text: "stellar network allow front back"}}
 	})},
 	{"container filter", cause.ContainerFilter, there(func(f *Facts) { f.Guest.Filters = dropping("inet", "output") })},
 	{"container filter on the way in", cause.ContainerFilter, far(func(f *Facts) { f.Guest.Filters = dropping("ip", "input") })},

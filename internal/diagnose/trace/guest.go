@@ -112,7 +112,7 @@ func (p *path) guestRoute() {
 		v = unknown("no route to %s: %s lacks its address", f.Remote.Address, f.Guest.Link.Name)
 	case f.Lease.IsValid() && f.Answering && (r.Err != "" || r.Dev != f.Guest.Link.Name) && !f.inOwnSubnet(f.Remote.Address):
 		v = fine("it answers the gateway %s, to which the host translates %s", f.Gateway, f.Remote.Address)
-	case f.Wall.Mend != "" && !bySibling && r.Dev != f.Guest.Link.Name: // a later hop names the isolation
+	case f.Wall.blocks() && !bySibling && r.Dev != f.Guest.Link.Name: // a later hop names the isolation
 		v = unknown("no route to %s by %s: it is outside the container's networks", f.Remote.Address, f.Guest.Link.Name)
 	case r.Err != "":
 		v = broken(cause.ContainerRoute, p.repair(), "the container has no route to %s: %s", f.Remote.Address, r.Err)
@@ -142,9 +142,9 @@ func (p *path) guestFilter(hook string) {
 		hooks = []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "input"}}
 	}
 	v := p.judge(f.Guest.Filters, f.Guest.Link.Name, pkt, hooks, cause.ContainerFilter)
-	if v.mend != "" {
-		v.mend = p.inside(v.mend)
-		v.caveat.Until, v.caveat.Keep = "the container restarts", "make the same change where the container sets up its firewall"
+	if v.fix.Text != "" {
+		v.fix.Text = p.inside(v.fix.Text)
+		v.fix.Caveat.Until, v.fix.Caveat.Keep = "the container restarts", "make the same change where the container sets up its firewall"
 	}
 	p.add(whatFilter, f.Local.String(), v)
 }

@@ -202,9 +202,9 @@ func (p *path) hostFilter(hook string) {
 	fromInternet := f.InsideAddress.IsValid() && hook == "input"
 	pkt.AnySource = fromInternet && f.Port != 0 // The public address of a NAT changes.
 	v := p.judge(f.Host.Filters, dev, pkt, hs, cause.HostFilter)
-	if fromInternet && v.mend != "" {
+	if fromInternet && v.fix.Text != "" {
 		private := fmt.Sprintf("this connection comes from the internet, so to keep the port private, let the program connect to %s instead", f.InsideAddress)
-		v.caveat = v.caveat.And(cause.Caveat{Effect: private})
+		v.fix.Caveat = v.fix.Caveat.And(cause.Caveat{Effect: private})
 	}
 	p.add(whatHostFilter, f.Node, worst(v, p.xfrm(pkt, dirs...)))
 }

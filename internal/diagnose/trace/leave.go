@@ -113,8 +113,8 @@ func Admission(node string, source api.TraceEnd, w Wall) []api.TraceHop {
 func (p *path) networkRule(what, code string, w Wall) {
 	switch {
 	case w.Rule == "":
-	case w.Mend != "":
-		p.add(what, p.f.Remote.Address.String(), broken(code, w.Mend, "%s", w.Rule))
+	case w.blocks():
+		p.add(what, p.f.Remote.Address.String(), brokenFix(code, w.Fix, "%s", w.Rule))
 	default:
 		p.add(what, p.f.Remote.Address.String(), fine("%s", w.Rule))
 	}

@@ -279,7 +279,7 @@ func (p *path) nextHop(right bool) {
 	}
 	v := hop(h.HopAddr, h.Uplink.Name, h.Hop, h.Answers, h.Asked)
 	if v.code == cause.PeerUnreachable && subject == f.Remote.Node {
-		v.mend = cause.FixPeer(subject)
+		v.fix.Text = cause.FixPeer(subject)
 	}
 	if linkDown(h.Uplink).state == api.TraceBroken {
 		v = unknown("no %s request for %s: %s is down", resolution(h.HopAddr), h.HopAddr, h.Uplink.Name)

@@ -53,31 +53,26 @@ type verdict struct {
 	state  api.TraceState
 	code   string
 	detail string
-	mend   string
-	caveat cause.Caveat // of mend
+	fix    cause.Fix
 }
 
 // broken makes the verdict of a hop at which packets end.
 func broken(code, mend, format string, args ...any) verdict {
-	return verdict{state: api.TraceBroken, code: code, detail: fmt.Sprintf(format, args...), mend: mend}
+	return brokenFix(code, cause.Fix{Text: mend}, format, args...)
 }
 
 func doubt(code, mend, format string, args ...any) verdict {
-	return verdict{state: api.TraceWarn, code: code, detail: fmt.Sprintf(format, args...), mend: mend}
+	return doubtFix(code, cause.Fix{Text: mend}, format, args...)
 }
 
 // brokenFix is like broken, for a fix that may have a caveat.
 func brokenFix(code string, fix cause.Fix, format string, args ...any) verdict {
-	v := broken(code, fix.Text, format, args...)
-	v.caveat = fix.Caveat
-	return v
+	return verdict{state: api.TraceBroken, code: code, detail: fmt.Sprintf(format, args...), fix: fix}
 }
 
 // doubtFix is like doubt, for a fix that may have a caveat.
 func doubtFix(code string, fix cause.Fix, format string, args ...any) verdict {
-	v := doubt(code, fix.Text, format, args...)
-	v.caveat = fix.Caveat
-	return v
+	return verdict{state: api.TraceWarn, code: code, detail: fmt.Sprintf(format, args...), fix: fix}
 }
 
 func fine(format string, args ...any) verdict {
@@ -110,13 +105,13 @@ type path struct {
 
 func (p *path) add(what, subject string, v verdict) {
 	if p.f.IPv6 {
-		v.mend, v.caveat.Keep = ipv6Commands.Replace(v.mend), ipv6Commands.Replace(v.caveat.Keep)
+		v.fix.Text, v.fix.Caveat.Keep = ipv6Commands.Replace(v.fix.Text), ipv6Commands.Replace(v.fix.Caveat.Keep)
 	}
 	p.hops = append(p.hops, v.hop(p.f.Node, what, subject))
 }
 
 func (v verdict) hop(node, what, subject string) api.TraceHop {
-	return api.TraceHop{Node: node, What: what, Subject: subject, State: v.state, Detail: v.detail, Code: v.code, Mend: v.mend, Caveat: api.Caveat(v.caveat)}
+	return api.TraceHop{Node: node, What: what, Subject: subject, State: v.state, Detail: v.detail, Code: v.code, Mend: v.fix.Text, Caveat: api.Caveat(v.fix.Caveat)}
 }
 
 // key tells one fault from another: the same one is met on the way there and back.
