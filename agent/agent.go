@@ -79,6 +79,9 @@ type Config struct {
 	// endpoints stay, and the agent adopts them after a restart. nil: never barred. Calls are
 	// concurrent.
 	Barred func() error
+	// OnChange, if set, is called after each Change. Calls are concurrent, and must not block, because a container's
+	// program may be held meanwhile.
+	OnChange func(Change)
 	// Retention lets Docker containers keep their leases through a stop. If it is nil, they never do.
 	Retention Retention
 	// Dir keeps what was asked for by other means than labels; "": in memory only.

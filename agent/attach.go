@@ -84,6 +84,7 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	// The hold may have expired while the names were set up, so only now is it known whether the program is in time.
 	p.settle(ctx, rec, e, timing.Adopted, p.task.ns.Parked())
 	p.agent.cfg.Leases.Attached(rec.owner, true)
+	p.agent.signal(InterfaceChanged)
 	failpoint.Hit(failpoint.AgentSettled)
 	if moving && !timing.Adopted {
 		p.agent.endpointGone(rec.owner)

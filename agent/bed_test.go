@@ -41,6 +41,7 @@ type bed struct {
 	reg     *prometheus.Registry
 	log     *bytes.Buffer
 	dir     string // of requests
+	changes changeLog
 	barred  atomic.Pointer[error]
 	stop    context.CancelFunc
 	ended   sync.WaitGroup
@@ -118,7 +119,8 @@ func (b *bed) start() {
 	b.metrics = NewMetrics(b.reg)
 	b.a = New(Config{
 		NodeName: "n1", Node: "0123456789abcdef0123456789abcdef", Containers: b.c, Leases: b.l, Network: b.kernel, Metrics: b.metrics,
-		Logger: log, Dir: b.dir, PendingDels: b.pendingDels, Hold: b.hold, Networks: cmp.Or[Networks](b.networks, oneNetwork{}), Retention: b.retention, Barred: func() error {
+		OnChange: b.changes.add,
+		Logger:   log, Dir: b.dir, PendingDels: b.pendingDels, Hold: b.hold, Networks: cmp.Or[Networks](b.networks, oneNetwork{}), Retention: b.retention, Barred: func() error {
 			if why := b.barred.Load(); why != nil {
 				return *why
 			}

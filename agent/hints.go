@@ -100,6 +100,7 @@ func (a *Agent) Connected(up bool, err error) {
 	if !changed {
 		return
 	}
+	a.signal(StateChanged)
 	if up {
 		a.cfg.Metrics.connected.Set(1)
 		a.Record("containerd", "containerd", "connected")

@@ -20,8 +20,8 @@ func (a *Agent) Paused() (paused map[events.Key]bool) {
 
 func isPaused(t *events.Task) bool { return t != nil && t.Status == events.TaskPaused }
 
-// notePause records whether the container's task is paused. If the container has a network, a change becomes an event,
-// which also makes DNS rank the container anew.
+// notePause records whether the container's task is paused. If the container has a network, a change is signalled and
+// becomes an event.
 func (in *inspector) notePause(t *events.Task) {
 	if stateOf(t) == taskUnknown || isPaused(t) == in.c.shared.paused {
 		return
@@ -29,11 +29,13 @@ func (in *inspector) notePause(t *events.Task) {
 	in.agent.mu.Lock()
 	in.c.shared.paused = isPaused(t)
 	in.agent.mu.Unlock()
-	switch {
-	case !anyCurrent((*record).connected)(in.c):
-	case isPaused(t):
+	if !anyCurrent((*record).connected)(in.c) {
+		return
+	}
+	in.agent.signal(StateChanged)
+	if isPaused(t) {
 		in.agent.Record("pause", in.c.Key.String(), "the task is paused")
-	default:
+	} else {
 		in.agent.Record("resume", in.c.Key.String(), "the task is no longer paused")
 	}
 }

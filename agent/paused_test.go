@@ -16,27 +16,24 @@ func TestPauseIsNoticed(t *testing.T) {
 			defer b.c.mu.Unlock()
 			x.Task.Status = s
 		}
-		want := func(when string, paused bool, changed <-chan struct{}) {
+		want := func(when string, paused bool) {
 			t.Helper()
 			b.wait(time.Second)
 			b.want(x, StateAttached)
 			if got := b.a.Paused()[x.Key]; got != paused {
 				t.Errorf("%s: paused is %t", when, got)
 			}
-			select {
-			case <-changed:
-			default:
-				t.Errorf("%s: no event wakes the DNS feeder", when)
+			if len(b.changes.take()) == 0 {
+				t.Errorf("%s: no change is signalled", when)
 			}
 		}
-		_, _, changed := b.a.Events(0)
+		b.changes.take()
 		setStatus(events.TaskPaused)
 		b.c.tell(events.Hint{Key: x.Key, Topic: events.TaskPause})
-		want("after the event of a pause", true, changed)
+		want("after the event of a pause", true)
 
-		_, _, changed = b.a.Events(0)
 		setStatus(events.TaskRunning)
 		b.list()
-		want("after a listing, without the event", false, changed)
+		want("after a listing, without the event", false)
 	})
 }

@@ -129,7 +129,7 @@ func (rep *reporter) showAttached(rec *record, adopted bool) {
 	if lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner); ok && lease.Provisional {
 		e.State = StateProvisional
 	}
-	rep.show(rec, e, false)
+	rep.store(rec, e, false) // The attach signals the change once the lease is marked as attached.
 }
 
 // reportAttached logs and counts an endpoint that has come up.
@@ -217,8 +217,17 @@ func text(first bool, s, reason string) string {
 	return s + ": " + reason
 }
 
-// show publishes the record's endpoint as users see it.
+// show publishes the record's endpoint as users see it, and signals a change.
 func (rep *reporter) show(rec *record, e Endpoint, unsettled bool) (was Endpoint) {
+	was = rep.store(rec, e, unsettled)
+	if endpointChanged(was, rec.shared.shown) {
+		rep.agent.signal(StateChanged)
+	}
+	return was
+}
+
+// store is show without the signal.
+func (rep *reporter) store(rec *record, e Endpoint, unsettled bool) (was Endpoint) {
 	rep.agent.mu.Lock()
 	defer rep.agent.mu.Unlock()
 	was = rec.shared.shown

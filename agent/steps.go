@@ -46,6 +46,7 @@ func (p *pass) detach(ctx context.Context, rec *record) error {
 	p.agent.cfg.Metrics.detachTime.Observe(p.agent.now().Sub(begin).Seconds())
 	failpoint.Hit(failpoint.AgentDetached)
 	p.agent.cfg.Leases.Attached(rec.owner, false)
+	p.agent.signal(InterfaceChanged)
 	p.agent.endpointGone(rec.owner)
 	rec.endpoint, rec.grade, rec.warning = nil, "", ""
 	rec.closeProc()
@@ -72,6 +73,7 @@ func (p *pass) release(ctx context.Context, rec *record) error {
 	if err := failpoint.Err(failpoint.AgentRelease); err != nil {
 		return err
 	}
+	defer p.agent.signal(StateChanged) // Even a failed call may have released the lease.
 	if err := p.agent.cfg.Leases.Release(ctx, rec.owner); err != nil {
 		return fmt.Errorf("release %s: %w", lease.Addr, err)
 	}
@@ -96,6 +98,9 @@ func (p *pass) forget(rec *record) error {
 		}
 	}
 	rec.closeProc()
+	if rec.shared.shown.State != "" {
+		defer p.agent.signal(StateChanged)
+	}
 	p.agent.mu.Lock()
 	defer p.agent.mu.Unlock()
 	present := slices.Contains(p.c.current(), rec)

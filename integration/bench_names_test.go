@@ -151,10 +151,10 @@ func fillZone(b *testing.B, n *node, gateway, client netip.Addr) *namedZone {
 	subnet := netip.PrefixFrom(client, 22).Masked()
 	z.own = feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Node: manyID(0), View: z.view, // it proposes nothing: the state lacks the node's leases
-		Endpoints: func() ([]netip.Prefix, []feeder.Endpoint, <-chan struct{}) {
+		Endpoints: func() ([]netip.Prefix, []feeder.Endpoint) {
 			z.mu.Lock()
 			defer z.mu.Unlock()
-			return []netip.Prefix{subnet}, slices.Clone(z.local), nil
+			return []netip.Prefix{subnet}, slices.Clone(z.local)
 		},
 	})
 	z.feeder = feeder.NewFeeder(feeder.FeederConfig{

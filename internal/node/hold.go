@@ -157,8 +157,8 @@ const taskDir = "/io.containerd.runtime.v2.task/"
 // containerdSink is the agent, and the hold, which learns by the way where containerd is.
 type containerdSink struct {
 	*agent.Agent
-	hold    *hold.Holder
-	changed func() // tells discovery
+	hold   *hold.Holder
+	onHint func(events.Key)
 }
 
 // Hint implements events.Sink: the bundle that an event names tells where
@@ -168,7 +168,7 @@ func (s containerdSink) Hint(h events.Hint) {
 		s.hold.Learn(root)
 	}
 	s.Agent.Hint(h)
-	s.changed()
+	s.onHint(h.Key)
 }
 
 // holdOf is h as the agent takes it: a nil interface for none.

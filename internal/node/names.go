@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"math"
 	"net/netip"
 	"os"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/dns/zone"
-	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -66,8 +64,7 @@ func upstreamProblems(upstreams []control.Upstream) string {
 }
 
 // namedEndpoints implements feeder.AnnouncerConfig.Endpoints.
-func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint, changed <-chan struct{}) {
-	_, _, changed = p.Agent.Events(math.MaxUint64) // before the look: what comes later wakes
+func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint) {
 	for _, sub := range p.Networks.Subnets() {
 		subnets = append(subnets, sub.Prefix)
 	}
@@ -98,7 +95,7 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint,
 		}
 		return false
 	})
-	return subnets, out, changed
+	return subnets, out
 }
 
 // healthOf returns feeder.Endpoint.Health. isPaused is true if containerd has paused the container.
@@ -123,24 +120,6 @@ func publishedNames(e *agent.Endpoint) ipam.LeaseNames {
 	names := e.Names
 	names.AAAA = names.AAAA && e.IPv6Address.IsValid()
 	return zone.Marks{Connected: e.ConnectedNetwork != "", ServiceByLabel: e.ServiceByLabel}.AddTo(names)
-}
-
-// announcedLeases tells the announcer and the forwarded ports when a lease is attached or detached.
-type announcedLeases struct {
-	agent.Leases
-	announcer *feeder.Announcer
-	forwards  *forwards.Keeper
-}
-
-func (l announcedLeases) Attached(o ipam.Owner, attached bool) {
-	l.Leases.Attached(o, attached)
-	l.announcer.Changed()
-	l.forwards.TargetsChanged() // Docker may have given the container another address
-}
-
-func (l announcedLeases) Release(ctx context.Context, o ipam.Owner) error {
-	defer l.announcer.Changed()
-	return l.Leases.Release(ctx, o)
 }
 
 // serveHosts implements peerapi.HostsFunc.

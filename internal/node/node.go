@@ -247,7 +247,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	p.names.Store(n.newNames(p))
 	n.startHostNames(ctx, g, p)
 	p.Agent = agent.New(agent.Config{
-		NodeName: n.id.Name, Containers: p.Containerd, Leases: announcedLeases{p.Leases(p.Networks, p.Net.Forget), offers, p.Forwards}, Networks: agentNetworks{p.Networks, n.docker}, Network: agent.Kernel(p.Net),
+		NodeName: n.id.Name, Containers: p.Containerd, Leases: p.Leases(p.Networks, p.Net.Forget), Networks: agentNetworks{p.Networks, n.docker}, Network: agent.Kernel(p.Net),
 		Logger: n.log, Metrics: agent.NewMetrics(n.reg), Dir: filepath.Join(n.opts.Config.DataDir, requestDir), Boot: membership.BootID(),
 		Hold:             holdOf(p.Hold),
 		NameFiles:        n.nameFiles(ctx, g, p),
@@ -256,6 +256,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		ClientCNI:        events.CtrCNI,
 		Barred:           p.Removed,
 		Exits:            p.Exits,
+		OnChange:         func(change agent.Change) { n.agentChanged(p, change) },
 		Retention:        retention{p},
 		IgnoreNamespaces: n.opts.Config.Containerd.IgnoreNamespaces,
 	})
@@ -318,13 +319,8 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return offers.Run(ctx) })
 	g.Go(func() error { return p.DockerHealth.Run(ctx) })
 	g.Go(func() error { return n.SweepLoans(ctx, p.Agent) })
-	containersChanged := func() {
-		n.ContainersChanged()
-		if len(n.docker.Connections()) > 0 { // Even a container outside the cluster reserves its names; see localNames.
-			offers.Changed()
-		}
-	}
-	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold, containersChanged}) })
+	onHint := func(key events.Key) { n.containerHinted(p, key) }
+	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold, onHint}) })
 	return nil
 }
 

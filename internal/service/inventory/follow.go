@@ -3,7 +3,6 @@ package inventory
 import (
 	"context"
 	"errors"
-	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -69,7 +68,6 @@ func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 	defer docker.close()
 	started := time.Now()
 	for previous := new(Snapshot); ; {
-		_, _, agentEvent := p.Agent.Events(math.MaxUint64)
 		begin := time.Now()
 		now := inv.takeSnapshot(ctx, p, docker)
 		pause := min(max(time.Since(begin), minScanPause), maxScanPause)
@@ -90,7 +88,6 @@ func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-agentEvent:
 		case <-inv.changed:
 		case <-chans.TickWithin(interval):
 		}

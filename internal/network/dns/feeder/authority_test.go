@@ -90,8 +90,8 @@ func (b *agentBed) restart() {
 	log := slog.New(slog.DiscardHandler)
 	b.announcer = NewAnnouncer(AnnouncerConfig{
 		Node: nodeA, View: b.View, Logger: log,
-		Endpoints: func() ([]netip.Prefix, []Endpoint, <-chan struct{}) {
-			return []netip.Prefix{subnetA.Prefix}, slices.Clone(b.endpoints), nil
+		Endpoints: func() ([]netip.Prefix, []Endpoint) {
+			return []netip.Prefix{subnetA.Prefix}, slices.Clone(b.endpoints)
 		},
 		Propose: func(_ context.Context, first ipam.Command, more ...ipam.Command) error {
 			b.apply(append([]ipam.Command{first}, more...)...)

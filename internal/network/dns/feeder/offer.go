@@ -57,9 +57,9 @@ type Endpoint struct {
 
 // AnnouncerConfig configures an Announcer.
 type AnnouncerConfig struct {
-	// Endpoints returns this node's subnets and all endpoints in them. The returned channel is closed when container
-	// labels may have changed. Endpoints is never called from within View.
-	Endpoints func() ([]netip.Prefix, []Endpoint, <-chan struct{})
+	// Endpoints returns this node's subnets and all endpoints in them. Call Announcer.Changed when the result may have
+	// changed. Endpoints is never called from within View.
+	Endpoints func() ([]netip.Prefix, []Endpoint)
 	// Local, if set, lists the names of this node's containers. It returns nil while they are unknown. It is called
 	// after Endpoints, so that the server never learns of a client before it knows the names that are reserved for it.
 	Local   func() *zone.Local
@@ -159,7 +159,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 	var lastChange time.Time
 	for ctx.Err() == nil {
 		began := time.Now()
-		o, changed := a.refresh(false)
+		o := a.refresh(false)
 		probes.update(ctx, o.targets)
 		a.pruneResults(o.targets)
 		if oldest := began.Add(-refreshBurst); next.Before(oldest) {
@@ -178,7 +178,6 @@ func (a *Announcer) Run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-changed:
 		case <-a.wake:
 		case <-chans.NextTick(interval):
 		}
@@ -201,18 +200,17 @@ func (a *Announcer) resume(hosts map[netip.Addr]zone.Host) {
 }
 
 // refresh reads this node's endpoints, computes their DNS entries and services, and stores this snapshot in a.latest.
-// It reuses the previous results for unchanged endpoints, unless force is true. It returns the snapshot, and a channel
-// that is closed when container labels may have changed.
-func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
+// It reuses the previous results for unchanged endpoints, unless force is true. It returns the snapshot.
+func (a *Announcer) refresh(force bool) *observation {
 	a.refreshing.Lock()
 	defer a.refreshing.Unlock()
-	subnets, endpoints, changed := a.cfg.Endpoints()
+	subnets, endpoints := a.cfg.Endpoints()
 	last := a.latest.Load()
 	local := a.readLocal(last.local)
 	a.mu.Lock()
 	if !force && len(a.dirty) == 0 && local == last.local && last.isCurrent(subnets, endpoints, a.ready) {
 		a.mu.Unlock()
-		return last, changed
+		return last
 	}
 	ready, search, fallbacks, dirty := maps.Clone(a.ready), maps.Clone(a.search), maps.Clone(a.fallbacks), a.dirty
 	a.dirty = map[netip.Addr]bool{}
@@ -244,7 +242,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	if a.cfg.Reported != nil {
 		a.cfg.Reported()
 	}
-	return o, changed
+	return o
 }
 
 // readLocal returns the names of this node's containers. It returns last itself if they are unchanged or unknown.

@@ -24,14 +24,14 @@ func TestRefreshEqualsRebuild(t *testing.T) {
 			c.changeInput(&c.endpoints[c.IntN(len(c.endpoints))])
 		}
 		last := a.latest.Load()
-		got, _ := a.refresh(false)
+		got := a.refresh(false)
 		if got == last { // a change of the state alone starts no comparison; any new search list does
 			a.SetSearch(addr("172.16.0.200"), nil)
-			got, _ = a.refresh(false)
+			got = a.refresh(false)
 		}
 		fresh := NewAnnouncer(a.cfg)
 		fresh.saved, fresh.ready, fresh.search, fresh.fallbacks = a.saved, a.ready, a.search, a.fallbacks
-		want, _ := fresh.refresh(true)
+		want := fresh.refresh(true)
 		for i, o := range want.offers {
 			if !got.offers[i].host.Equal(o.host) || got.offers[i].service != o.service {
 				t.Fatalf("step %d:\n got %+v\nwant %+v", step, got.offers[i], o)
@@ -69,7 +69,7 @@ func BenchmarkRefresh(b *testing.B) {
 	state, endpoints := ipam.New(), make([]Endpoint, 200)
 	a := NewAnnouncer(AnnouncerConfig{
 		Node: nodeA, View: func(fn func(*ipam.State)) { fn(state) },
-		Endpoints: func() ([]netip.Prefix, []Endpoint, <-chan struct{}) { return nil, slices.Clone(endpoints), nil },
+		Endpoints: func() ([]netip.Prefix, []Endpoint) { return nil, slices.Clone(endpoints) },
 	})
 	for i := range endpoints {
 		endpoints[i] = endpointAt(fmt.Sprintf("%064x", i), fmt.Sprint("172.16.1.", i))

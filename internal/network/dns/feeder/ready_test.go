@@ -89,7 +89,7 @@ func TestStandbyGetsNoTCPProbe(t *testing.T) {
 		b.restart()
 		b.endpoints = []Endpoint{unread}
 		wantSuspended := func(when string) {
-			o, _ := b.announcer.refresh(false)
+			o := b.announcer.refresh(false)
 			if spec := o.targets[targetOf(e)]; !spec.suspended {
 				t.Errorf("old member %t, %s: the probe is %+v", hasOldMember, when, spec)
 			}
@@ -100,7 +100,7 @@ func TestStandbyGetsNoTCPProbe(t *testing.T) {
 		b.want("labels unread", "db=", "pg="+standbyAddr)
 
 		b.endpoints = []Endpoint{e}
-		o, _ := b.announcer.refresh(false)
+		o := b.announcer.refresh(false)
 		if spec := o.targets[targetOf(e)]; spec != (probeSpec{attached: true, path: "/primary"}) {
 			t.Errorf("old member %t, labels read: the probe is %+v", hasOldMember, spec)
 		}

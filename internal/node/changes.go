@@ -1,0 +1,29 @@
+package node
+
+import (
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
+)
+
+// This file says which components read a changed fact again. No function here blocks.
+
+// agentChanged implements agent.Config.OnChange.
+func (n *Node) agentChanged(p *parts, change agent.Change) {
+	p.offers.Load().Changed()
+	n.ContainersChanged()
+	if change == agent.InterfaceChanged { // Docker may have given the container another address.
+		p.Forwards.TargetsChanged()
+	}
+}
+
+// containerHinted is called for each event of containerd, including those of containers that the agent does not manage.
+// Discovery reports such containers if they belong to a project. While a Docker network is connected, Docker's
+// containers also reserve their names; see localNames.
+func (n *Node) containerHinted(p *parts, key events.Key) {
+	n.ContainersChanged()
+	isDockers := dockerstate.PlainNamespace(key.Namespace) == dockerstate.Namespace
+	if isDockers && len(n.docker.Connections()) > 0 {
+		p.offers.Load().Changed()
+	}
+}
