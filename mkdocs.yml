@@ -85,7 +85,6 @@ nav:
           - Limits: internals/limits.md
           - Timers: internals/timers.md
           - Benchmarks: internals/benchmarks.md
-          - Tests of promises: internals/promise-tests.md
       - Decisions:
           - Overview: adr/index.md
           - Why not …: adr/why-not.md
