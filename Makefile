@@ -14,7 +14,7 @@ FOUND := $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' ./packaging/go.sh 2>/dev/null)
 GO     = $(or $(FOUND),$(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' ./packaging/go.sh)$(error Go is missing))
 export PATH := $(if $(filter /%,$(FOUND)),$(FOUND:%/go=%):)$(PATH)
 
-# docs/dependencies.md explains the tags, and tiers.BuildTags repeats them for the tests' own builds.
+# docs/internals/dependencies.md explains the tags, and tiers.BuildTags repeats them for the tests' own builds.
 # All use the same flags, so that Go compiles once for them; the user's own stay.
 FLAGS := -buildvcs=false -trimpath -tags=hashicorpmetrics,grpcnotrace
 export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(FOUND) env GOFLAGS)) $(FLAGS)))

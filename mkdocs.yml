@@ -67,8 +67,9 @@ nav:
   - Internals:
       - Design:
           - Architecture: architecture.md
-          - Authorization between nodes: authorization.md
-          - Dependencies: dependencies.md
+          - The code of each feature: internals/code.md
+          - Authorization between nodes: internals/authorization.md
+          - Dependencies: internals/dependencies.md
       - Mechanisms:
           - Attaching containers: internals/containers.md
           - Placement and Docker's networks: internals/projects.md

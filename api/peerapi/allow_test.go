@@ -21,7 +21,7 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-var update = flag.Bool("update", false, "write docs/authorization.md anew")
+var update = flag.Bool("update", false, "write docs/internals/authorization.md anew")
 
 // procedures are those of all services that exist.
 func procedures() []string {
@@ -176,10 +176,10 @@ func walk(t *testing.T, c column, who Caller) {
 	}
 }
 
-// docs/authorization.md shows the same tables.
+// docs/internals/authorization.md shows the same tables.
 func TestDocumentation(t *testing.T) {
 	t.Parallel()
-	file := filepath.Join("..", "..", "docs", "authorization.md")
+	file := filepath.Join("..", "..", "docs", "internals", "authorization.md")
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

@@ -79,20 +79,20 @@ func TestRequiredLibraries(t *testing.T) {
 }
 
 // TestDependenciesAreExplained: every direct requirement has its line in
-// docs/dependencies.md.
+// docs/internals/dependencies.md.
 func TestDependenciesAreExplained(t *testing.T) {
 	need.Programs(t, "go")
 	out, err := exec.Command("go", "list", "-m", "-f", "{{if not (or .Indirect .Main)}}{{.Path}}{{end}}", "all").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := os.ReadFile("../../docs/dependencies.md")
+	doc, err := os.ReadFile("../../docs/internals/dependencies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, path := range strings.Fields(string(out)) {
 		if !strings.Contains(string(doc), path) {
-			t.Errorf("docs/dependencies.md does not say why %s is needed", path)
+			t.Errorf("docs/internals/dependencies.md does not say why %s is needed", path)
 		}
 	}
 }

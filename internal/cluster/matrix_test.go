@@ -26,7 +26,7 @@ import (
 type somebody struct {
 	name string
 	cert *tls.Certificate // nil: none
-	// column is that of the table in docs/authorization.md which says what it may do, and
+	// column is that of the table in docs/internals/authorization.md which says what it may do, and
 	// after the one after the change of rights; empty: no connection at all.
 	column, after string
 	mute          bool // a server without a vote, which Raft does not let call
@@ -63,10 +63,10 @@ func ask(l *caller.Line, procedure string) (in, ended bool, answer string) {
 	return !slices.ContainsFunc(refusals, func(r string) bool { return strings.Contains(answer, r) }), false, answer
 }
 
-// documented is the table of docs/authorization.md: by procedure, then by column.
+// documented is the table of docs/internals/authorization.md: by procedure, then by column.
 func documented(t *testing.T) map[string]map[string]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "authorization.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "internals", "authorization.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,7 @@
 // Package telemetry makes Prometheus metrics of what hashicorp/raft and raft-boltdb
 // measure of themselves. They send it to the one sink of the process that go-metrics
 // has; Collector makes that sink. Package compat is the go-metrics that they use: which
-// one, a build tag decides (docs/dependencies.md).
+// one, a build tag decides (docs/internals/dependencies.md).
 package telemetry
 
 import (

@@ -31,7 +31,7 @@ var (
 func (s Static) defaultRule() string { return cmp.Or(s["providers.docker.defaultrule"], builtInRule) }
 
 // expandRule fills in the template of a default rule. It evaluates the usual actions. For any other action it writes
-// "*", and isExact is false. Package text/template would enlarge the program; see docs/dependencies.md.
+// "*", and isExact is false. Package text/template would enlarge the program; see docs/internals/dependencies.md.
 func expandRule(template string, c Labelled) (rule string, isExact bool) {
 	isExact, actions := true, 0
 	rule = templateAction.ReplaceAllStringFunc(template, func(text string) string {
