@@ -282,6 +282,38 @@ func TestManualNamesNoRelease(t *testing.T) {
 	}
 }
 
+// maxManualWords limits the length of the user's manual. Words are counted as by wc -w, with commands and tables.
+const maxManualWords = 46_000
+
+// isManualPage reports whether a document belongs to the user's manual. The page of commands does not, because it only
+// repeats their help.
+func isManualPage(path string) bool {
+	forContributors := strings.HasPrefix(path, "docs/internals/") || strings.HasPrefix(path, "docs/adr/")
+	if forContributors || path == "docs/cli.md" {
+		return false
+	}
+	return path == "README.md" || strings.HasPrefix(path, "docs/")
+}
+
+func TestManualIsShort(t *testing.T) {
+	t.Parallel()
+	words := 0
+	for path := range documents(t) {
+		if !isManualPage(path) {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(root, path))
+		if err != nil {
+			t.Fatal(err)
+		}
+		words += len(strings.Fields(string(text)))
+	}
+	t.Logf("the manual has %d words", words)
+	if words > maxManualWords {
+		t.Errorf("the manual has %d words too many (maximum %d); cut a passage that another page or a message repeats", words-maxManualWords, maxManualWords)
+	}
+}
+
 // TestReadmeNamesGo: README asks for the Go that go.mod needs.
 func TestReadmeNamesGo(t *testing.T) {
 	t.Parallel()
