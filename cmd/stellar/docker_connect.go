@@ -26,7 +26,7 @@ func (a *app) dockerConnectCommand() *cobra.Command {
 		ValidArgsFunction: a.completeDockerNetworks(api.DockerPlain),
 		Long: "Each container of the network gets a second interface, by which it reaches the network's\n" +
 			"containers on other machines. So does each container that starts later. No container restarts,\n" +
-			"and Docker's addresses and settings stay as they are. On a terminal, the command asks first if\n" +
+			"and Docker's addresses and settings stay as they are. The command asks first if\n" +
 			"other machines already have the network, or if its discovery would show the containers.\n\n" +
 			"If the cluster has the network and this machine's Docker does not, the command creates it.",
 		Example: "  stellar docker connect proxy notes_default\n" +
