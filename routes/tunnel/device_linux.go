@@ -14,7 +14,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/loop"
 )
 
 // idleInterval is between two looks at the device when all peers answer.
@@ -27,7 +27,7 @@ type Device struct {
 	log    *slog.Logger
 	wg     *wgctrl.Client
 	wants  func() (peers []Peer, complete bool)
-	kick   chan struct{} // capacity 1
+	loop   *loop.Loop
 	// idleInterval is the constant, except in tests.
 	idleInterval time.Duration
 
@@ -55,7 +55,7 @@ func Open(cfg Config, wants func() (peers []Peer, complete bool)) (*Device, erro
 	if err != nil {
 		return nil, errors.Join(err, wg.Close())
 	}
-	d := &Device{public: public, cfg: cfg, log: cfg.Logger, wg: wg, wants: wants, kick: make(chan struct{}, 1), idleInterval: idleInterval}
+	d := &Device{public: public, cfg: cfg, log: cfg.Logger, wg: wg, wants: wants, loop: loop.New(loop.Config{}), idleInterval: idleInterval}
 	if _, err = d.ensure(); err == nil {
 		d.last, _, err = d.read(nil, nil)
 	}
@@ -167,7 +167,7 @@ func (d *Device) Rehandshake(node string) {
 
 // Changed has the peers compared at once: what is wanted may have changed.
 func (d *Device) Changed() {
-	chans.Notify(d.kick)
+	d.loop.Wake()
 }
 
 // Run keeps the device and its peers as they are wanted until ctx ends. moved is called
@@ -175,7 +175,7 @@ func (d *Device) Changed() {
 func (d *Device) Run(ctx context.Context, moved func()) error {
 	attempts := map[Key]attempt{}
 	var was map[Key]bool // nil before the first look
-	for {
+	d.loop.Run(ctx, func(context.Context) (time.Duration, error) {
 		made, err := d.ensure()
 		alive, interval := was, d.idleInterval
 		if err == nil {
@@ -194,13 +194,9 @@ func (d *Device) Run(ctx context.Context, moved func()) error {
 		if err != nil {
 			interval = d.idleInterval
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-d.kick:
-		case <-chans.TickWithin(interval):
-		}
-	}
+		return loop.TickWithin(interval), nil
+	})
+	return nil
 }
 
 // round compares once. It returns the peers that answer, and the time until the next round.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 )
@@ -24,21 +24,15 @@ type exitAddresses struct {
 	Addrs []netip.Addr `json:"addrs,omitempty"`
 }
 
-// followAddresses asks the exit node for its addresses after each change of that node, and once per auditInterval. It
-// blocks until ctx ends.
-func (k *Keeper) followAddresses(ctx context.Context) {
-	for ctx.Err() == nil {
-		var again <-chan time.Time
-		if gateway := k.State().Gateway; gateway.Name != "" {
-			k.fetchAddresses(ctx, gateway)
-			again = chans.NextTick(auditInterval)
-		}
-		select {
-		case <-ctx.Done():
-		case <-k.gatewayChanged:
-		case <-again:
-		}
+// auditAddresses is a loop.Round that asks the exit node for its addresses. It runs after each change of that node, and
+// once per auditInterval.
+func (k *Keeper) auditAddresses(ctx context.Context) (time.Duration, error) {
+	gateway := k.State().Gateway
+	if gateway.Name == "" {
+		return 0, nil
 	}
+	k.fetchAddresses(ctx, gateway)
+	return loop.NextTick(auditInterval), nil
 }
 
 // fetchAddresses stores the exit node's answer for the next round. Without an answer, the previous addresses stay.

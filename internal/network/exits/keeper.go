@@ -2,6 +2,7 @@ package exits
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -13,9 +14,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/exitlock"
 	"stellar.io/stellar/internal/linux/exitroute"
@@ -79,13 +80,13 @@ type State struct {
 type Keeper struct {
 	cfg     Config
 	lock    *exitlock.Lock
-	wake    chan struct{}
+	loop    *loop.Loop
 	sources atomic.Pointer[Sources]
 	ipv6    atomic.Pointer[netip.Prefix] // the last valid argument of SetIPv6
 	state   atomic.Pointer[State]        // never nil
 
-	gatewayChanged chan struct{}
-	reported       atomic.Pointer[exitAddresses] // the exit node's last answer to this process
+	addressLoop *loop.Loop                    // runs auditAddresses
+	reported    atomic.Pointer[exitAddresses] // the exit node's last answer to this process
 
 	mu        sync.Mutex // serializes the rounds, and guards the fields below
 	file      stateFile
@@ -100,8 +101,9 @@ type Keeper struct {
 
 // New returns a Keeper with the state that a previous agent has saved. It does not change the kernel.
 func New(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, lock: exitlock.New(cfg.Namespace), wake: make(chan struct{}, 1), file: stateFile{Path: cfg.File}}
-	k.gatewayChanged = make(chan struct{}, 1)
+	k := &Keeper{cfg: cfg, lock: exitlock.New(cfg.Namespace), file: stateFile{Path: cfg.File}}
+	k.loop = loop.New(loop.Config{MinPause: minInterval, MinRetry: minRetry, MaxRetry: auditInterval})
+	k.addressLoop = loop.New(loop.Config{})
 	_, err := os.Stat(cfg.File)
 	k.mayHaveStrays = err == nil
 	if err := k.file.Load(); err != nil {
@@ -123,7 +125,7 @@ func (k *Keeper) Follow(src Sources) {
 
 // Changed schedules a round. Call it when the cluster's state, the paths or the Docker networks may have changed. It
 // never blocks.
-func (k *Keeper) Changed() { chans.Notify(k.wake) }
+func (k *Keeper) Changed() { k.loop.Wake() }
 
 // State returns the result of the last round. It never blocks.
 func (k *Keeper) State() State { return *k.state.Load() }
@@ -169,35 +171,27 @@ func (k *Keeper) Await(ctx context.Context, index uint64) error {
 	return nil
 }
 
+// errUnsettled makes the loop retry. The round has already logged its failures.
+var errUnsettled = errors.New("the exits are not fully applied")
+
 // Run applies changes and repairs the locks until ctx ends. It leaves the locks in the kernel.
 func (k *Keeper) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
-		k.followAddresses(ctx)
+		k.addressLoop.Run(ctx, k.auditAddresses)
 		return nil
 	})
 	watch := sync.OnceFunc(func() { g.Go(func() error { return k.lock.Watch(ctx, k.Changed) }) })
-	for attempt := 0; ctx.Err() == nil; {
-		var again <-chan time.Time
-		if k.round(ctx) {
-			attempt = 0
-		} else {
-			again = time.After(backoff.Delay(attempt, minRetry, auditInterval))
-			attempt++
+	k.loop.Run(ctx, func(ctx context.Context) (next time.Duration, err error) {
+		if !k.round(ctx) {
+			err = errUnsettled
 		}
 		if k.State().Spec.Active {
 			watch()
-			if again == nil {
-				again = chans.NextTick(auditInterval)
-			}
+			next = loop.NextTick(auditInterval)
 		}
-		chans.Sleep(ctx, minInterval)
-		select {
-		case <-ctx.Done():
-		case <-k.wake:
-		case <-again:
-		}
-	}
+		return next, err
+	})
 	return g.Wait()
 }
 

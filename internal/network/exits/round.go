@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/exitroute"
 )
@@ -64,7 +63,7 @@ func (k *Keeper) reconcile(ctx context.Context, mayAskDocker bool) (settled bool
 	k.current = next
 	before := k.state.Swap(state)
 	if before.Gateway != state.Gateway {
-		chans.Notify(k.gatewayChanged)
+		k.addressLoop.Wake()
 	}
 	if src != nil && !before.Role().Equal(state.Role()) {
 		src.RoleChanged()

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/linux/natns"
 )
 
@@ -52,7 +52,7 @@ type Config struct {
 // is when it stops. It is safe for concurrent use. A nil Keeper has no services.
 type Keeper struct {
 	cfg  Config
-	wake chan struct{}
+	loop *loop.Loop
 
 	// turn holds a token while a round or a command changes the record or the kernel. It guards applied.
 	turn    chan struct{}
@@ -72,30 +72,26 @@ type applied struct {
 
 // New reads the record and returns a Keeper that has not started.
 func New(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1), applied: map[string]applied{}, problems: map[string]error{}}
+	k := &Keeper{cfg: cfg, loop: loop.New(loop.Config{}), turn: make(chan struct{}, 1), applied: map[string]applied{}, problems: map[string]error{}}
 	k.services, k.damage = LoadRecord(cfg.File)
 	return k
 }
 
 // Changed asks for a round. Call it when the View has changed. It does not block.
-func (k *Keeper) Changed() { chans.Notify(k.wake) }
+func (k *Keeper) Changed() { k.loop.Wake() }
 
 // Run restores and checks the services until ctx ends. It always returns nil.
 func (k *Keeper) Run(ctx context.Context) error {
-	for {
-		var next <-chan time.Time
-		if !k.round(ctx) {
-			next = chans.NextTick(retryInterval)
-		} else if len(k.Services()) > 0 {
-			next = chans.NextTick(roundInterval)
+	k.loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
+		switch {
+		case !k.round(ctx): // A failure can last for days, so its retries share the other checks' wake-ups.
+			return loop.NextTick(retryInterval), nil
+		case len(k.Services()) > 0:
+			return loop.NextTick(roundInterval), nil
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-k.wake:
-		case <-next:
-		}
-	}
+		return 0, nil
+	})
+	return nil
 }
 
 // takeTurn waits until nothing else changes the services. The caller must call release.

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/network/projects"
@@ -75,9 +75,8 @@ type Manager struct {
 	cfg      Config
 	list     atomic.Pointer[[]*allocator] // see allocators
 	running  chan struct{}                // closed by Run
-	wake     chan struct{}
+	loop     *loop.Loop
 	logged   string               // the error that was logged last
-	retries  int                  // rounds that have failed in a row
 	plan     atomic.Pointer[Plan] // the most recently applied plan
 	changed  atomic.Pointer[func()]
 	full     atomic.Pointer[map[string]error] // by network, why this node gets no subnet; see claim
@@ -101,7 +100,8 @@ type Manager struct {
 
 // New returns a Manager with the saved plan loaded.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), running: make(chan struct{}), unpublished: make(chan struct{}, 1)}
+	m := &Manager{cfg: cfg, moved: make(chan struct{}), running: make(chan struct{}), unpublished: make(chan struct{}, 1)}
+	m.loop = loop.New(loop.Config{MinRetry: minRetry, MaxRetry: maxRetry})
 	m.overlaps = overlapTracker{cfg: cfg, started: time.Now(), seen: map[netip.Prefix]bool{}}
 	m.load()
 	m.projects = m.newProjectKeeper()
@@ -129,7 +129,7 @@ func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup
 			m.cfg.Logger.Warn("cannot load the addresses of a removed network", "network", n.Name, "err", err)
 		}
 	}
-	m.round(ctx)
+	_, _ = m.round(ctx) // The round logs a failure, and Run retries.
 	// Restore the connections before the agent attaches a container, and before it creates a managed Docker network.
 	if err := m.restoreConnections(m.Projects()); err != nil {
 		m.cfg.Logger.Warn("cannot restore the connections of Docker's networks, will retry", "err", err)
@@ -147,7 +147,7 @@ func (m *Manager) notifyAgent() {
 }
 
 // Changed schedules a reconciliation with the replicated state. It never blocks.
-func (m *Manager) Changed() { chans.Notify(m.wake) }
+func (m *Manager) Changed() { m.loop.Wake() }
 
 // Run keeps this node in sync with the cluster's network configuration until ctx ends. It then closes the allocators.
 func (m *Manager) Run(ctx context.Context) error {
@@ -155,47 +155,36 @@ func (m *Manager) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { m.keepClaiming(ctx) })
 	m.DockerChanged()
-	for pause := m.round(ctx); ctx.Err() == nil; pause = m.round(ctx) {
-		var again <-chan time.Time
-		if pause > 0 {
-			again = time.After(pause)
-		}
-		select {
-		case <-ctx.Done():
-		case <-m.wake:
-		case <-again:
-		}
-	}
+	m.loop.Run(ctx, m.round)
 	tasks.Wait()
 	return m.Close()
 }
 
-// round applies the latest plan and returns the delay until the next round. Zero means that no round is needed until something changes.
-func (m *Manager) round(ctx context.Context) (pause time.Duration) {
+// round is a loop.Round that applies the latest plan.
+func (m *Manager) round(ctx context.Context) (next time.Duration, err error) {
 	if ctx.Err() != nil {
-		return 0
+		return 0, ctx.Err()
 	}
 	plan, caughtUp := m.read()
-	err := m.follow(ctx, plan, caughtUp)
+	err = m.follow(ctx, plan, caughtUp)
 	switch text := fmt.Sprint(err); {
 	case err == nil:
-		m.logged, m.retries = "", 0
+		m.logged = ""
 	case text != m.logged && ctx.Err() == nil:
 		m.logged = text
 		m.cfg.Logger.Warn("cannot apply the cluster's networks, will retry", "err", err)
 	}
 	switch {
-	case len(m.retired()) > 0:
-		return drainInterval
+	case len(m.retired()) > 0: // A backoff must not delay the end of a removed network.
+		return drainInterval, nil
 	case err != nil:
-		m.retries++
-		return backoff.Delay(m.retries-1, minRetry, maxRetry)
+		return 0, err
 	case !caughtUp: // Poll, because Ingress.Partial must be cleared even if catching up causes no notification.
-		return catchUpInterval
+		return catchUpInterval, nil
 	case len(m.Unavailable()) > 0: // The host may stop using the overlapping range.
-		return maxRetry
+		return maxRetry, nil
 	}
-	return 0
+	return 0, nil
 }
 
 // latest returns the plan from the replicated state, or the applied plan if that is newer.

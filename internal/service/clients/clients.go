@@ -19,8 +19,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
@@ -68,7 +68,7 @@ type Parts struct {
 type Backend struct {
 	id    ipam.NodeID
 	parts func() (*Parts, error)
-	kick  chan struct{} // capacity 1: clients may have changed
+	loop  *loop.Loop
 	// adding is locked from the lease of an address to the client that has it.
 	adding sync.Mutex
 }
@@ -77,27 +77,23 @@ var _ server.Clients = (*Backend)(nil)
 
 // New returns the backend of the node id. parts returns what is missing as an error.
 func New(id ipam.NodeID, parts func() (*Parts, error)) *Backend {
-	return &Backend{id: id, parts: parts, kick: make(chan struct{}, 1)}
+	return &Backend{id: id, parts: parts, loop: loop.New(loop.Config{})}
 }
 
 // Changed is to be called when the clients may have changed. It does not block.
 func (b *Backend) Changed() {
-	chans.Notify(b.kick)
+	b.loop.Wake()
 }
 
 // Run releases the addresses of clients that are no more, until ctx ends.
 func (b *Backend) Run(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-b.kick:
-		case <-chans.TickWithin(settleEvery):
-		}
+	b.loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		if p, err := b.parts(); err == nil {
 			b.settle(ctx, p)
 		}
-	}
+		return loop.TickWithin(settleEvery), nil
+	})
+	return nil
 }
 
 // settle releases what no client has. An error is the journal's, which says so itself: it is

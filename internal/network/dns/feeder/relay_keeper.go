@@ -14,8 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/base/backoff"
-	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/network/dns/control"
 )
@@ -28,7 +27,7 @@ const maxRelayRetry = 10 * time.Second
 type RelayKeeper struct {
 	client *control.Client
 	log    *slog.Logger
-	wake   chan struct{}
+	loop   *loop.Loop
 
 	// sending allows one exchange with the server at a time for each container, so that no namespace gets two sockets.
 	// Containers that start together do not wait for each other.
@@ -51,7 +50,10 @@ type keptRelay struct {
 
 // NewRelayKeeper returns a RelayKeeper for the DNS server whose control socket is at the given path.
 func NewRelayKeeper(socket string, log *slog.Logger) *RelayKeeper {
-	return &RelayKeeper{client: control.NewClient(socket), log: log, wake: make(chan struct{}, 1), byOwner: map[string]*keptRelay{}, unsent: map[string]bool{}}
+	return &RelayKeeper{
+		client: control.NewClient(socket), log: log, loop: loop.New(loop.Config{MinRetry: retryPause, MaxRetry: maxRelayRetry}),
+		byOwner: map[string]*keptRelay{}, unsent: map[string]bool{},
+	}
 }
 
 // AllowSlowServer lets each exchange with the DNS server take the given time, if that is longer than the default of one
@@ -128,7 +130,7 @@ func (k *RelayKeeper) sendLater(owners ...string) {
 	for _, owner := range owners {
 		k.unsent[owner] = true
 	}
-	chans.Notify(k.wake)
+	k.loop.Wake()
 }
 
 // send registers one container with the DNS server, using the container's latest configuration. The parameter owner is
@@ -191,25 +193,16 @@ func (k *RelayKeeper) Resend() {
 // Run registers containers with the DNS server in the background until ctx ends. It handles the containers that Resend
 // has queued, and retries failed registrations.
 func (k *RelayKeeper) Run(ctx context.Context) error {
-	var retry <-chan time.Time
-	for failures := 0; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-k.wake:
-		case <-retry:
-		}
+	wasFailing := false
+	k.loop.Run(ctx, func(ctx context.Context) (time.Duration, error) {
 		err := k.sendUnsent(ctx)
-		if err == nil {
-			failures, retry = 0, nil
-			continue
-		}
-		if failures == 0 && ctx.Err() == nil {
+		if err != nil && !wasFailing && ctx.Err() == nil {
 			k.log.Warn("a container of Docker resolves no names of other machines, will retry", "err", err)
 		}
-		retry = time.After(backoff.Delay(failures, retryPause, maxRelayRetry))
-		failures++
-	}
+		wasFailing = err != nil
+		return 0, err
+	})
+	return nil
 }
 
 // sendUnsent tries once to register each container in k.unsent with the DNS server. It stops after the first timeout:
