@@ -8,6 +8,33 @@ import (
 
 // This file says which components read a changed fact again. No function here blocks.
 
+// subscribe registers the callbacks of the parts that exist before their readers.
+func (n *Node) subscribe(p *parts) {
+	p.Networks.OnChange(func() {
+		p.Agent.NetworksChanged()
+		p.External.Changed()
+		n.ContainersChanged()
+		p.Routes.Changed() // A network may have become available, or unavailable.
+	})
+	n.docker.OnConnectionsChange(func() {
+		p.Exits.Changed()
+		p.Networks.DockerUseChanged()
+		p.Agent.DockerChanged()
+		n.ContainersChanged()
+		p.offers.Load().Changed()
+	})
+}
+
+// clusterChanged is called when the replicated nodes, subnets, networks or settings have changed.
+func (p *parts) clusterChanged() {
+	p.catalog.Changed()
+	p.Forwards.Changed()
+	p.Networks.Changed()
+	p.Ways.Changed()
+	p.Routes.Changed()
+	p.clients.Changed()
+}
+
 // agentChanged implements agent.Config.OnChange.
 func (n *Node) agentChanged(p *parts, change agent.Change) {
 	p.offers.Load().Changed()

@@ -83,18 +83,12 @@ func (p *parts) applied(deltas []ipam.Delta) {
 	if a := p.offers.Load(); a != nil {
 		a.Applied(deltas)
 	}
-	m := p.routesReady.Load()
-	if m == nil {
+	if p.routesReady.Load() == nil {
 		return
 	}
 	if len(deltas) == 0 { // another state has taken its place
-		p.Ways.Changed()
-		m.Changed()
-		p.clients.Changed()
 		p.Networks.Audit()
-		p.catalog.Changed()
-		p.Networks.Changed()
-		p.Forwards.Changed()
+		p.clusterChanged()
 		return
 	}
 	changed := false
@@ -115,12 +109,7 @@ func (p *parts) applied(deltas []ipam.Delta) {
 		}
 	}
 	if changed {
-		p.catalog.Changed()
-		p.Forwards.Changed()
-		p.Networks.Changed()
-		p.Ways.Changed()
-		m.Changed()
-		p.clients.Changed()
+		p.clusterChanged()
 	}
 }
 
