@@ -84,13 +84,14 @@ func (n *node) findsStalled(other *node) bool {
 	return slices.ContainsFunc(n.raftPeers(), func(p listedPeer) bool { return p.Node == other.name && p.State == api.RaftStalled })
 }
 
-// growLogUntilStalled adds DNS records until the free pages in the log file of a node with a full disk are used up.
+// growLogUntilStalled adds DNS records until a node with a full disk has used up its write-ahead log and the free pages
+// of its log file.
 func (n *node) growLogUntilStalled(full *node) {
 	n.t.Helper()
-	for record := range 250 {
+	for record := range 1000 {
 		args := []string{"dns", "set", fmt.Sprint("record", record)}
 		for host := range 50 {
-			args = append(args, fmt.Sprintf("198.18.%d.%d", record, host+1))
+			args = append(args, fmt.Sprintf("198.18.%d.%d", record%256, host+1))
 		}
 		n.cli(args...)
 		if n.findsStalled(full) {

@@ -35,6 +35,7 @@
 //
 //	store.json   format and node, written once
 //	raft.db      log, term and vote (bbolt; its lock keeps a second process out)
+//	raft.wal     the log's latest entries, until they are moved to raft.db
 //	snapshots/   the two latest snapshots
 //	backups/     what SnapshotRestore has saved before it restored
 //

@@ -83,7 +83,7 @@ func openBolt(cfg Config, dir string, create bool) (*sumStore, error) {
 	case err != nil:
 		return nil, err
 	}
-	return &sumStore{open: open, bolt: bolt, log: cfg.Logger}, nil
+	return &sumStore{open: open, bolt: bolt, wal: wal{path: filepath.Join(dir, walFile)}, log: cfg.Logger}, nil
 }
 
 func newBolt(cfg Config, path string) (*raftboltdb.BoltStore, error) {
@@ -105,6 +105,13 @@ func openOld(cfg Config, f files, dir string) error {
 		return err
 	}
 	if f.bolt.mark, err = openMark(dir); err != nil {
+		return err
+	}
+	boltLast, err := f.bolt.bolt.LastIndex()
+	if err != nil {
+		return err
+	}
+	if err := f.bolt.wal.load(boltLast); err != nil {
 		return err
 	}
 	if !cfg.Verified {

@@ -167,7 +167,7 @@ func (s *sumStore) stable(key string) (uint64, error) {
 // verifyMark compares the mark with what there is: the log must not be shorter, the
 // terms must not be lower.
 func (s *sumStore) verifyMark() error {
-	last, err := s.bolt.LastIndex()
+	last, err := s.LastIndex()
 	if err != nil {
 		return err
 	}
