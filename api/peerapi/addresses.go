@@ -23,7 +23,7 @@ func (h *handler) PublicAddresses(context.Context, *peerv1.PublicAddressesReques
 
 // PublicAddresses returns the first 64 public addresses of the peer's host.
 func (c *Client) PublicAddresses(ctx context.Context) (addrs []netip.Addr, err error) {
-	m, err := c.peer.PublicAddresses(ctx, &peerv1.PublicAddressesRequest{})
+	m, err := c.peer().PublicAddresses(ctx, &peerv1.PublicAddressesRequest{})
 	if err != nil {
 		return nil, c.fail(ctx, err)
 	}

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptrace"
+	"strings"
+	"sync"
 	"sync/atomic"
 
 	"connectrpc.com/connect"
@@ -33,9 +35,14 @@ const maxAnswer = 4 << 20
 // context.Canceled is passed through.
 type Client struct {
 	name string
-	peer peerv1connect.PeerClient
-	join peerv1connect.JoinClient
+	// A node makes a Client for each lease that it forwards. A generated client prepares all of its service's
+	// procedures, so these clients are made on first use, and Forward has one of its own.
+	peer    func() peerv1connect.PeerClient
+	join    func() peerv1connect.JoinClient
+	forward func() *forwardClient
 }
+
+type forwardClient = connect.Client[peerv1.ForwardRequest, peerv1.ForwardResponse]
 
 // NewClient returns a client for the node that hc reaches at base, which names it
 // to people as name.
@@ -44,20 +51,26 @@ func NewClient(hc *http.Client, base, name string) *Client {
 	client := rpc.HTTPClient{Next: hc, MaxBytes: maxAnswer}
 	return &Client{
 		name: name,
-		peer: peerv1connect.NewPeerClient(client, base, opts...),
-		join: peerv1connect.NewJoinClient(client, base, opts...),
+		peer: sync.OnceValue(func() peerv1connect.PeerClient { return peerv1connect.NewPeerClient(client, base, opts...) }),
+		join: sync.OnceValue(func() peerv1connect.JoinClient { return peerv1connect.NewJoinClient(client, base, opts...) }),
+		forward: sync.OnceValue(func() *forwardClient {
+			url := strings.TrimRight(base, "/") + peerv1connect.PeerForwardProcedure
+			return connect.NewClient[peerv1.ForwardRequest, peerv1.ForwardResponse](client, url, opts...)
+		}),
 	}
 }
 
 // Forward sends a request of raftstore (Config.Forward) to the leader and returns
 // the answer. Sent tells what an error means.
 func (c *Client) Forward(ctx context.Context, request []byte) (answer []byte, err error) {
-	var m *peerv1.ForwardResponse
-	err = c.change(ctx, func(ctx context.Context) (err error) {
-		m, err = c.peer.Forward(ctx, &peerv1.ForwardRequest{Request: request})
+	err = c.change(ctx, func(ctx context.Context) error {
+		response, err := c.forward().CallUnary(ctx, connect.NewRequest(&peerv1.ForwardRequest{Request: request}))
+		if err == nil {
+			answer = response.Msg.GetAnswer()
+		}
 		return err
 	})
-	return m.GetAnswer(), err
+	return answer, err
 }
 
 // Sent reports whether a request that ended with err may have been executed: the
@@ -73,14 +86,14 @@ func Sent(err error) bool {
 // Announce tells where this node is reached now.
 func (c *Client) Announce(ctx context.Context, a Announcement) error {
 	return c.change(ctx, func(ctx context.Context) error {
-		_, err := c.peer.Announce(ctx, &peerv1.AnnounceRequest{Address: a.Address, Version: a.Version})
+		_, err := c.peer().Announce(ctx, &peerv1.AnnounceRequest{Address: a.Address, Version: a.Version})
 		return err
 	})
 }
 
 // WhoAmI asks what the other node's state says of this one.
 func (c *Client) WhoAmI(ctx context.Context) (Standing, error) {
-	m, err := c.peer.WhoAmI(ctx, &peerv1.WhoAmIRequest{})
+	m, err := c.peer().WhoAmI(ctx, &peerv1.WhoAmIRequest{})
 	if err != nil {
 		return Standing{}, c.fail(ctx, err)
 	}
@@ -89,19 +102,19 @@ func (c *Client) WhoAmI(ctx context.Context) (Standing, error) {
 
 // Claim tells what this node holds. It may be repeated as it is.
 func (c *Client) Claim(ctx context.Context, claim Claim) (ClaimAnswer, error) {
-	m, err := c.peer.Claim(ctx, claimToPB(claim))
+	m, err := c.peer().Claim(ctx, claimToPB(claim))
 	return claimAnswerFromPB(m), c.fail(ctx, err)
 }
 
 // RenewCertificate has a new certificate signed for this node. DER, leaf first.
 func (c *Client) RenewCertificate(ctx context.Context, csr []byte) ([][]byte, error) {
-	m, err := c.peer.RenewCertificate(ctx, &peerv1.RenewCertificateRequest{Csr: csr})
+	m, err := c.peer().RenewCertificate(ctx, &peerv1.RenewCertificateRequest{Csr: csr})
 	return m.GetChain(), c.fail(ctx, err)
 }
 
 // CAKey asks for the cluster's key, PEM. It is given to voters only.
 func (c *Client) CAKey(ctx context.Context) ([]byte, error) {
-	m, err := c.peer.CAKey(ctx, &peerv1.CAKeyRequest{})
+	m, err := c.peer().CAKey(ctx, &peerv1.CAKeyRequest{})
 	return m.GetKey(), c.fail(ctx, err)
 }
 
@@ -109,7 +122,7 @@ func (c *Client) CAKey(ctx context.Context) ([]byte, error) {
 func (c *Client) Join(ctx context.Context, r JoinRequest) (JoinAnswer, error) {
 	var m *peerv1.JoinResponse
 	err := c.change(ctx, func(ctx context.Context) (err error) {
-		m, err = c.join.Join(ctx, joinToPB(r))
+		m, err = c.join().Join(ctx, joinToPB(r))
 		return err
 	})
 	if err != nil {
@@ -122,7 +135,7 @@ func (c *Client) Join(ctx context.Context, r JoinRequest) (JoinAnswer, error) {
 // only when nothing is missing; close it in any case. It lives as long as ctx.
 func (c *Client) FetchState(ctx context.Context) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	stream, err := c.peer.FetchState(ctx, &peerv1.FetchStateRequest{})
+	stream, err := c.peer().FetchState(ctx, &peerv1.FetchStateRequest{})
 	if err != nil {
 		cancel()
 		return nil, c.fail(ctx, err)

@@ -36,7 +36,7 @@ func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainers
 func (c *Client) WatchContainers(ctx context.Context, network string, each func(report []byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := c.peer.WatchContainers(ctx, &peerv1.WatchContainersRequest{Network: network})
+	stream, err := c.peer().WatchContainers(ctx, &peerv1.WatchContainersRequest{Network: network})
 	if err != nil {
 		return c.fail(ctx, err)
 	}

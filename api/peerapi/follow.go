@@ -24,7 +24,7 @@ func (h *handler) Followers(ctx context.Context, _ *peerv1.FollowersRequest) (*p
 
 // Followers returns the nodes that follow the one that is asked, at present.
 func (c *Client) Followers(ctx context.Context) ([]raftstore.FollowerStat, error) {
-	m, err := c.peer.Followers(ctx, &peerv1.FollowersRequest{})
+	m, err := c.peer().Followers(ctx, &peerv1.FollowersRequest{})
 	return wire.Each(m.GetFollowers(), func(f *peerv1.Follower) raftstore.FollowerStat {
 		return raftstore.FollowerStat{Node: ipam.NodeID(f.GetId()), Behind: f.GetBehind()}
 	}), c.fail(ctx, err)

@@ -23,6 +23,6 @@ func (h *handler) Hosts(ctx context.Context, m *peerv1.HostsRequest) (*peerv1.Ho
 
 // Hosts returns the encoded report of the peer's endpoints. The peer must support ipam.Level 3 or later.
 func (c *Client) Hosts(ctx context.Context, leaderless bool) (report []byte, err error) {
-	m, err := c.peer.Hosts(ctx, &peerv1.HostsRequest{Leaderless: leaderless})
+	m, err := c.peer().Hosts(ctx, &peerv1.HostsRequest{Leaderless: leaderless})
 	return m.GetReport(), c.fail(ctx, err)
 }

@@ -36,13 +36,13 @@ func (h *handler) FindMe(ctx context.Context, m *peerv1.FindMeRequest) (*peerv1.
 
 // FindMe has the other node call this one, and returns where it is reached, "": nowhere.
 func (c *Client) FindMe(ctx context.Context, address string) (reached string, err error) {
-	m, err := c.peer.FindMe(ctx, &peerv1.FindMeRequest{Address: address})
+	m, err := c.peer().FindMe(ctx, &peerv1.FindMeRequest{Address: address})
 	return m.GetReached(), c.fail(ctx, err)
 }
 
 // ProveLink has the other node do its part of a proof. An older one does not know the
 // question.
 func (c *Client) ProveLink(ctx context.Context, nonce Nonce) (heard int, err error) {
-	m, err := c.peer.ProveLink(ctx, &peerv1.ProveLinkRequest{Nonce: nonce[:]})
+	m, err := c.peer().ProveLink(ctx, &peerv1.ProveLinkRequest{Nonce: nonce[:]})
 	return int(m.GetHeard()), c.fail(ctx, err)
 }

@@ -31,7 +31,7 @@ func (h *handler) HostRanges(ctx context.Context, _ *peerv1.HostRangesRequest) (
 // HostRanges returns the blocks that the host of the node that is asked uses for
 // something else.
 func (c *Client) HostRanges(ctx context.Context) ([]netip.Prefix, error) {
-	m, err := c.peer.HostRanges(ctx, &peerv1.HostRangesRequest{})
+	m, err := c.peer().HostRanges(ctx, &peerv1.HostRangesRequest{})
 	if err != nil {
 		return nil, c.fail(ctx, err)
 	}

@@ -44,7 +44,7 @@ func (h *handler) WatchSubnets(ctx context.Context, _ *peerv1.WatchSubnetsReques
 func (c *Client) WatchSubnets(ctx context.Context, each func(Subnets)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := c.peer.WatchSubnets(ctx, &peerv1.WatchSubnetsRequest{})
+	stream, err := c.peer().WatchSubnets(ctx, &peerv1.WatchSubnetsRequest{})
 	if err != nil {
 		return c.fail(ctx, err)
 	}

@@ -20,11 +20,16 @@ const ChunkSize = 64 << 10
 // RelayHeader names, on a request that a node passes on, who asked for it there.
 const RelayHeader = "Stellar-Relayed-For"
 
+// compressMinBytes is the size from which an answer is compressed. gzip clears 640 KiB of tables for each message, and a
+// smaller answer fits into one packet anyway.
+const compressMinBytes = 1024
+
 // HandlerOptions are those of every handler: bounded messages, and a panic that
 // ends the one request only.
 func HandlerOptions(log *slog.Logger) []connect.HandlerOption {
 	return []connect.HandlerOption{
 		connect.WithReadMaxBytes(MaxRequest),
+		connect.WithCompressMinBytes(compressMinBytes),
 		connect.WithRecover(func(_ context.Context, spec connect.Spec, _ http.Header, v any) error {
 			log.Error("request handler panicked", "procedure", spec.Procedure, "panic", fmt.Sprint(v))
 			return Error(api.Errorf(api.CodeInternal, "internal error in %s; see the agent's log", spec.Procedure))
