@@ -67,14 +67,13 @@ func (t *tables) checkOverrideSetting(key, value string) error {
 	return nil
 }
 
-// override decides whether a record is an override after a restore. The record itself must be merged already. The newer
-// mark wins, and a deleted record that the restore brings back has the mark from the backup.
-func (m *merger) override(name string) {
+// override decides whether a record is an override after a restore. The record itself is merged already, because its
+// key sorts first. The newer mark wins, and a deleted record that the restore brings back has the mark from the backup.
+func (m *merger) override(key string) string {
+	name := settingSubject(key)
 	if m.out.Setting(SettingName+name) == "" {
-		return
+		return ""
 	}
 	v := versions{inBackup: m.backup.Overrides(name), inLive: m.live.Overrides(name), undo: m.live.Setting(SettingName+name) == ""}
-	if m.pick(object{kindSetting, SettingOverride + name}, v).Overrides(name) {
-		m.out.settings.set(SettingOverride+name, "true")
-	}
+	return m.pick(object{kindSetting, key}, v).Setting(key)
 }

@@ -95,11 +95,6 @@ func setVotersFromPB(m *ipampb.SetVoters) Command {
 	return SetVoters{Target: int(m.GetTarget()), Node: NodeID(m.GetNode()), Demoted: m.GetDemoted()}
 }
 
-// isVoterSetting reports whether SetVoters writes the setting with this key.
-func isVoterSetting(key string) bool {
-	return key == settingVoterTarget || strings.HasPrefix(key, settingDemoted)
-}
-
 // checkVoterSetting validates a setting of SetVoters. If the value is empty, it checks only the key.
 func (t *tables) checkVoterSetting(key, value string) error {
 	valid := value == "5" || value == "7"

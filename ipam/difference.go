@@ -76,31 +76,9 @@ func (s *State) describe() map[label]string {
 		out[label{"client", c.Name}] = fmt.Sprintf("%s (key %s)", l.Addr, hex.EncodeToString(c.Key[:4]))
 	}
 	for key, value := range s.settings.all() {
-		if strings.HasPrefix(key, SettingOverride) {
-			continue // The mark is described with its record.
-		}
-		if name, ok := strings.CutPrefix(key, SettingName); ok {
-			if s.Overrides(name) {
-				value += " (overrides the public name)"
-			}
-			out[label{"record", name}] = value
-		} else if id, ok := strings.CutPrefix(key, SettingRouter); ok {
-			n, _ := s.nodes.get(NodeID(id))
-			out[label{"setting", "router of " + n.Name}] = value
-		} else if id, ok := strings.CutPrefix(key, settingDemoted); ok {
-			n, _ := s.nodes.get(NodeID(id))
-			out[label{"setting", "demotion of " + n.Name}] = value
-		} else if network, ok := strings.CutPrefix(key, settingDocker); ok {
-			out[label{"network", network + " --docker"}] = value
-		} else if network, ok := strings.CutPrefix(key, settingDiscovery); ok {
-			out[label{"network", network + " --discovery"}] = value
-		} else if network, ok := strings.CutPrefix(key, settingExit); ok {
-			out[label{"setting", "exit of network " + network}] = value
-		} else if f, ok := parsePortForward(key, value); ok {
-			pin := s.portPin(f.ListenPort)
-			out[label{"port", f.ListenPort.describe()}] = f.describeTarget(s.portAllowFrom(f.ListenPort), pin)
-		} else if key != SettingRelay && !isPortAttribute(key) {
-			out[label{"setting", key}] = value
+		if describe := settingKindOf(key).describe; describe != nil {
+			name, text := describe(s, key, value)
+			out[name] = text
 		}
 	}
 	for _, r := range s.reservations.all() {
@@ -125,6 +103,42 @@ func (s *State) describe() map[label]string {
 		}
 	}
 	return out
+}
+
+func describeByKey(_ *State, key, value string) (label, string) { return label{"setting", key}, value }
+
+// describeRecord describes a DNS record together with its mark as an override.
+func describeRecord(s *State, key, value string) (label, string) {
+	name := settingSubject(key)
+	if s.Overrides(name) {
+		value += " (overrides the public name)"
+	}
+	return label{"record", name}, value
+}
+
+// describeOfNode returns the description of a setting whose key ends in a node's ID.
+func describeOfNode(noun string) func(*State, string, string) (label, string) {
+	return func(s *State, key, value string) (label, string) {
+		n, _ := s.nodes.get(NodeID(settingSubject(key)))
+		return label{"setting", noun + " of " + n.Name}, value
+	}
+}
+
+// describeNetworkFlag returns the description of a setting whose key ends in a network's name.
+func describeNetworkFlag(flag string) func(*State, string, string) (label, string) {
+	return func(_ *State, key, value string) (label, string) {
+		return label{"network", settingSubject(key) + " " + flag}, value
+	}
+}
+
+func describeExit(_ *State, key, value string) (label, string) {
+	return label{"setting", "exit of network " + settingSubject(key)}, value
+}
+
+// describePortForward describes a forwarded port together with its allow-list and its pin.
+func describePortForward(s *State, key, value string) (label, string) {
+	f, _ := parsePortForward(key, value) // checkSettings has already validated the setting.
+	return label{"port", f.ListenPort.describe()}, f.describeTarget(s.portAllowFrom(f.ListenPort), s.portPin(f.ListenPort))
 }
 
 func (g Grant) describe() string {

@@ -1,6 +1,9 @@
 package ipam
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // DiscoveryLevel is the Level that introduced CreateNetwork.Discovery and SetNetwork.Discovery.
 const DiscoveryLevel = 5
@@ -41,24 +44,34 @@ func (t *tx) setDiscovery(network string, on bool) bool {
 	return was != on
 }
 
+// checkDiscoverySetting validates a stored --discovery setting, whose network must exist.
+func (t *tables) checkDiscoverySetting(key, value string) error {
+	network := settingSubject(key)
+	if _, exists := t.networks.get(network); !exists {
+		return fmt.Errorf("network %q does not exist", network)
+	}
+	return checkSwitch(key, value)
+}
+
 // discovery decides whether a network's --discovery setting is on after a backup is restored.
 // If the backup and the live state differ, the newer value wins.
 //
 // The setting exposes container labels, so a restore must never turn it on in these cases:
 //   - The user turned the setting off after the backup.
 //   - The network's name now belongs to a different network.
-func (m *merger) discovery(network string) {
-	key := settingDiscovery + network
+func (m *merger) discovery(key string) string {
+	network := settingSubject(key)
 	o := object{kindSetting, key}
 	isOn := func(s *State) bool { return s.Discovery(network) && m.speaksOf(s, network) }
 	v := versions{inBackup: isOn(m.backup), inLive: isOn(m.live)}
 	if !v.inBackup && !v.inLive {
-		return
+		return ""
 	}
 	saved, _ := m.backup.networks.get(network)
 	endedWithNetwork := !m.has(m.live, network) && m.live.tombstone(o) == m.live.tombstone(networkObject(saved))
 	v.undo = !v.inLive && endedWithNetwork
 	if isOn(m.pick(o, v)) {
-		m.out.settings.set(key, "true")
+		return "true"
 	}
+	return ""
 }

@@ -84,7 +84,8 @@ func refuseInternalExit(network string, internal bool, node string) error {
 }
 
 // checkExitSetting validates a stored exit. If node is empty, it checks only the network's name.
-func (t *tables) checkExitSetting(network, node string) error {
+func (t *tables) checkExitSetting(key, node string) error {
+	network := settingSubject(key)
 	if node == "" {
 		return checkNetworkName(network)
 	}

@@ -1,7 +1,5 @@
 package ipam
 
-import "strings"
-
 // newer returns the backup and the live state, with the more recent one first. The merge uses this order for objects
 // that have no revision.
 //
@@ -67,54 +65,6 @@ func (m *merger) tombstones() error {
 		}
 	}
 	return nil
-}
-
-// settings merges the DNS records and settings of the backup and the live state. Unless the restore is exact, the most
-// recent change to an entry wins, with two exceptions:
-//   - An entry that was deleted after the backup is restored, unless that would open ports, bring back an exit or
-//     change who votes.
-//   - The live state's relay is always preferred, because the leader chooses the relay automatically.
-func (m *merger) settings() error {
-	for i, s := range m.both() {
-		for key := range s.settings.all() {
-			b, l := m.backup.Setting(key), m.live.Setting(key)
-			if i > 0 && b != "" || m.out.checkStoredSetting(key, "") != nil {
-				continue // The key is already merged, or refers to a removed node.
-			}
-			if network, ok := strings.CutPrefix(key, settingDiscovery); ok {
-				m.discovery(network)
-				continue
-			}
-			if name, ok := strings.CutPrefix(key, SettingOverride); ok {
-				m.override(name) // The record's key sorts before this key.
-				continue
-			}
-			o, value := object{kindSetting, key}, l
-			switch {
-			case key == SettingRelay:
-				if m.out.checkSetting(key, l) != nil || l == "" {
-					value = b
-				}
-			case key == SettingEncrypt && b == "" && needsSetEncrypt(l): // The backup is from before the upgrade.
-				m.out.setRevision(o, m.live.revision(o))
-			case b == "" && !m.exact && m.backup.tombstone(o) == (Revision{}):
-				m.out.setRevision(o, m.live.revision(o))
-			default:
-				staysDeleted := opensPorts(key) || strings.HasPrefix(key, settingExit) || isVoterSetting(key)
-				value = m.pick(o, versions{inBackup: b != "", inLive: l != "", differ: b != l, undo: l == "" && !staysDeleted}).Setting(key)
-			}
-			if value != "" && m.out.checkStoredSetting(key, value) == nil {
-				m.out.settings.set(key, value)
-			}
-		}
-	}
-	return nil
-}
-
-// opensPorts reports whether the setting with this key opens ports to clients, or names those clients or their target.
-// If such a setting was deleted, a restore must not bring it back.
-func opensPorts(key string) bool {
-	return key == settingIPv6 || strings.HasPrefix(key, settingPort) || isPortAttribute(key)
 }
 
 // clients merges the WireGuard clients and their leases from the backup and the live state. A client from one state is

@@ -148,11 +148,6 @@ func (t *tables) portForwards() (all []PortForward) {
 	return all
 }
 
-// isPortAttribute reports whether the setting with this key is the allow-list or the pin of a forward.
-func isPortAttribute(key string) bool {
-	return strings.HasPrefix(key, settingPortAllowFrom) || strings.HasPrefix(key, settingPortPin)
-}
-
 // checkPortSetting validates a stored port forward. If value is empty, it checks only the key.
 func (t *tables) checkPortSetting(key, value string) error {
 	_, validKey := parseListenPort(key)

@@ -100,69 +100,53 @@ func checkRecord(name, value string) error {
 	return nil
 }
 
-func (t *tables) checkSetting(key, value string) error {
-	if name, ok := strings.CutPrefix(key, SettingName); ok {
-		return checkRecord(name, value)
-	}
-	if id, ok := strings.CutPrefix(key, SettingRouter); ok {
-		return t.checkRouter(NodeID(id), value)
-	}
-	switch key {
-	case SettingEncrypt, SettingRelay:
-		if value == "" { // what is not set has no record
-			return nil
-		}
-	}
-	switch key {
-	case SettingEncrypt:
-		if value != EncryptAlways {
-			return fmt.Errorf("encrypt must be %q or empty, not %q", EncryptAlways, value)
-		}
-	case SettingRelay:
-		if n, ok := t.nodes.get(NodeID(value)); !ok || n.Removed {
-			return fmt.Errorf("relay %q is not a member", value)
-		}
-	default:
-		return fmt.Errorf("unknown setting %q", key)
+func (t *tables) checkRecordSetting(key, value string) error {
+	return checkRecord(settingSubject(key), value)
+}
+
+func (t *tables) checkRouterSetting(key, value string) error {
+	return t.checkRouter(NodeID(settingSubject(key)), value)
+}
+
+// checkSetEncrypt accepts the values of SettingEncrypt that programs of every level know.
+func (t *tables) checkSetEncrypt(_, value string) error {
+	if value != "" && value != EncryptAlways {
+		return fmt.Errorf("encrypt must be %q or empty, not %q", EncryptAlways, value)
 	}
 	return nil
 }
 
-// checkStoredSetting is checkSetting, but accepts the values of SetEncrypt, and the keys of SetIPv6, SetOverride, SetVoters, CreateNetwork and AddPortForward too.
-func (t *tables) checkStoredSetting(key, value string) error {
-	if key == settingIPv6 || key == settingIPv6Prefix {
-		return t.checkIPv6Setting(key, value)
-	}
-	if key == SettingEncrypt && needsSetEncrypt(value) && t.cluster.Level >= EncryptLevel {
+// checkStoredEncrypt also accepts the values that only SetEncrypt stores.
+func (t *tables) checkStoredEncrypt(key, value string) error {
+	if needsSetEncrypt(value) && t.cluster.Level >= EncryptLevel {
 		return nil
 	}
-	if isVoterSetting(key) {
-		return t.checkVoterSetting(key, value)
-	}
-	if strings.HasPrefix(key, SettingOverride) {
-		return t.checkOverrideSetting(key, value)
-	}
-	if strings.HasPrefix(key, settingPort) {
-		return t.checkPortSetting(key, value)
-	}
-	if strings.HasPrefix(key, settingPortAllowFrom) {
-		return t.checkPortAllowFromSetting(key, value)
-	}
-	if strings.HasPrefix(key, settingPortPin) {
-		return t.checkPortPinSetting(key, value)
-	}
-	if network, ok := strings.CutPrefix(key, settingExit); ok {
-		return t.checkExitSetting(network, value)
-	}
-	if network, ok := strings.CutPrefix(key, settingDocker); ok && plainText(network, maxHostname) && (value == "" || value == "true") {
+	return t.checkSetEncrypt(key, value)
+}
+
+func (t *tables) checkRelay(_, value string) error {
+	if value == "" {
 		return nil
 	}
-	if network, ok := strings.CutPrefix(key, settingDiscovery); ok && (value == "" || value == "true") {
-		if _, exists := t.networks.get(network); exists {
-			return nil
-		}
+	if n, ok := t.nodes.get(NodeID(value)); !ok || n.Removed {
+		return fmt.Errorf("relay %q is not a member", value)
 	}
-	return t.checkSetting(key, value)
+	return nil
+}
+
+func (t *tables) checkDockerSetting(key, value string) error {
+	if network := settingSubject(key); !plainText(network, maxHostname) {
+		return fmt.Errorf("invalid network name %q", network)
+	}
+	return checkSwitch(key, value)
+}
+
+// checkSwitch validates the value of a setting that is either on or absent.
+func checkSwitch(key, value string) error {
+	if value != "" && value != "true" {
+		return fmt.Errorf("%s must be true or absent, not %q", key, value)
+	}
+	return nil
 }
 
 func (t *tables) checkSettings() error {
