@@ -62,6 +62,14 @@ var traefikSetups = []traefikSetup{{
 	files: map[string]string{"traefik.yml": "global: {checkNewVersion: false}\napi: {insecure: true}\nentryPoints: {81: {address: ':81'}}\n" +
 		"providers: {file: {filename: traefik.yml}}\n" + nasFile},
 }, {
+	name: "keys without a value", routers: "nas@file ping@internal",
+	files: map[string]string{
+		"traefik.yml": "global: {checkNewVersion: false}\napi: {insecure: true}\nping: ''\nproviders: {file: {directory: dynamic}, rest: }\n" +
+			"entryPoints: {web: {address: ':81', asDefault: , http: {middlewares: , tls: {}}}, lan: {address: ':82'}}",
+		"dynamic/a.yml": "http: {routers: {nas: , printer: {rule: 'Host(`printer`)', service: noop@internal}}}",
+		"dynamic/b.yml": nasFile,
+	},
+}, {
 	name: "a directory of files as people save them", flags: "--providers.file.directory=dynamic --entrypoints.lan.address=:8000",
 	routers: "nas@file Printer@file anchored@file ssh@file",
 	files: map[string]string{

@@ -2,6 +2,7 @@ package traefik
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 )
 
@@ -89,8 +90,10 @@ func (f *Files) addRouter(name Name, options map[string]any, change Change) {
 // optionText writes a decoded value as a label would.
 func optionText(value any) string {
 	switch value := value.(type) {
-	case nil:
-		return ""
+	case map[string]any, map[any]any: // Traefik reads "middlewares: {}" as an empty list.
+		if len(childrenOf(value)) == 0 {
+			return ""
+		}
 	case []any:
 		items := make([]string, len(value))
 		for i, item := range value {
@@ -102,17 +105,18 @@ func optionText(value any) string {
 }
 
 // childrenOf returns the entries of a decoded mapping, or nil for any other value. YAML allows keys that are no strings,
-// as for a router called 404.
+// as for a router called 404. As in Traefik, a key without a value is skipped.
 func childrenOf(value any) map[string]any {
+	var children map[string]any
 	switch value := value.(type) {
 	case map[string]any:
-		return value
+		children = maps.Clone(value)
 	case map[any]any:
-		children := make(map[string]any, len(value))
+		children = make(map[string]any, len(value))
 		for key, child := range value {
 			children[fmt.Sprint(key)] = child
 		}
-		return children
 	}
-	return nil
+	maps.DeleteFunc(children, func(_ string, child any) bool { return child == nil })
+	return children
 }

@@ -59,7 +59,7 @@ func StaticFromEnvironment(variables []string) Static {
 // StaticFromDocument reads a decoded YAML or TOML file.
 func StaticFromDocument(document map[string]any) Static {
 	s := Static{}
-	for key, value := range document {
+	for key, value := range childrenOf(document) {
 		s.addTree(key, value, 0)
 	}
 	return s
@@ -71,7 +71,7 @@ func (s Static) addTree(key string, value any, depth int) {
 	}
 	switch value := value.(type) {
 	case map[string]any, map[any]any:
-		s.add(key, "true")
+		s.add(key, "") // The key enables the section, even if the section has no options.
 		for child, v := range childrenOf(value) {
 			s.addTree(key+"."+child, v, depth+1)
 		}
@@ -79,8 +79,7 @@ func (s Static) addTree(key string, value any, depth int) {
 		for _, item := range value {
 			s.addTree(key, item, depth+1)
 		}
-	case nil:
-		s.add(key, "true")
+	case nil: // An empty item of a list is no value.
 	default:
 		s.add(key, fmt.Sprint(value))
 	}
@@ -103,14 +102,16 @@ func (s Static) flag(key string, byDefault bool) bool {
 	return value
 }
 
-// hasSection reports whether an optional section is enabled, either by its own flag or by one of its options.
+// hasSection reports whether an optional section is enabled, either by its own flag or by one of its options. As in
+// Traefik, an empty text enables the section too.
 func (s Static) hasSection(name string) bool {
 	for key := range s {
 		if strings.HasPrefix(key, name+".") {
 			return true
 		}
 	}
-	return s.flag(name, false)
+	value, isSet := s[name]
+	return isSet && value == "" || s.flag(name, false)
 }
 
 // ReadsLabels reports whether the Docker provider is enabled.
