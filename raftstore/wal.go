@@ -9,7 +9,9 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
+	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
@@ -83,6 +85,8 @@ func (w *wal) append(entries []*raft.Log) (stored bool, err error) {
 	if offset == 0 || offset+frameSize(entries) > walSize {
 		return false, nil
 	}
+	// The metric for a write to the log has its name from raft-boltdb, and covers both files.
+	defer metrics.MeasureSince([]string{"raft", "boltdb", "storeLogs"}, time.Now())
 	frame := encodeFrame(w.salt, offset, entries)
 	if err := w.writeAt(frame, offset); err != nil {
 		w.suspend()
