@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -77,7 +78,7 @@ func (a *app) checkReset(ctx context.Context, flags *agentFlags) error {
 	if statusErr != nil || nodesErr != nil {
 		return nil // A reset is the remedy for an agent in trouble.
 	}
-	member, _ := status.Check(membership.CheckName)
+	member, _ := status.Check(cause.CheckMembership)
 	isWorking := member.State != api.Err && checkOK(status, api.CheckLeader) == nil
 	if isWorking && !alone {
 		return recovery.ResetRefusal()

@@ -9,7 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/provision"
 )
 
@@ -98,7 +98,7 @@ func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machin
 
 // isMember reports whether the node with this status belongs to a cluster, and is not fenced.
 func isMember(status api.StatusReport) bool {
-	fence, _ := status.Check(membership.CheckName)
+	fence, _ := status.Check(cause.CheckMembership)
 	return status.Cluster != "" && fence.State != api.Err
 }
 

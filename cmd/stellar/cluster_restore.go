@@ -14,6 +14,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/input"
@@ -180,7 +181,7 @@ func (c *clusterRestore) awaitMembers(ctx context.Context, cl *client.Client, go
 		if deadline.IsZero() {
 			deadline = time.Now().Add(c.wait)
 		}
-		check, waiting := report.Check(recovery.RestoreCheck)
+		check, waiting := report.Check(cause.CheckRestore)
 		got.Generation, pending = stats.Generation, check.Reason
 		if waiting && time.Now().Before(deadline) {
 			return notYet{pending}

@@ -12,7 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/observe/health"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 type statusCmd struct {
@@ -95,7 +95,7 @@ func (c *statusCmd) awaitSettled(ctx context.Context, cl *client.Client) (report
 		if ctx.Err() == nil {
 			isReady = err == nil
 		}
-		if recent, ok := report.Check(health.RecentJoin); ok && err == nil {
+		if recent, ok := report.Check(cause.CheckRecentJoin); ok && err == nil {
 			return notYet{recent.Reason}
 		}
 		return err

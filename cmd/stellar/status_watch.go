@@ -13,14 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 )
 
 // watchPause is between two looks.
 const watchPause = time.Second
-
-// agentCheck stands in a watch for an agent that does not answer.
-const agentCheck = "agent"
 
 // statusWatch shows a node's state until it is interrupted.
 type statusWatch struct {
@@ -46,7 +44,7 @@ func (w *statusWatch) run(ctx context.Context, look func(context.Context) (api.S
 			return err
 		}
 		if err != nil {
-			r = api.StatusReport{Node: w.known.Node, Cluster: w.known.Cluster, Checks: []api.Check{{Name: agentCheck, State: api.Err, Reason: err.Error()}}}
+			r = api.StatusReport{Node: w.known.Node, Cluster: w.known.Cluster, Checks: []api.Check{{Name: cause.CheckAgent, State: api.Err, Reason: err.Error()}}}
 		}
 		if err := w.show(r); err != nil {
 			return err
@@ -135,7 +133,7 @@ func (w *statusWatch) changes(now []api.Check) []api.Check {
 			out = append(out, c)
 		}
 	}
-	if _, away := find(now, agentCheck); away {
+	if _, away := find(now, cause.CheckAgent); away {
 		return out // who does not answer reports nothing
 	}
 	for _, was := range w.before {
@@ -143,7 +141,7 @@ func (w *statusWatch) changes(now []api.Check) []api.Check {
 			continue
 		}
 		reason := "no longer reported"
-		if was.Name == agentCheck {
+		if was.Name == cause.CheckAgent {
 			reason = "answers again"
 		}
 		out = append(out, api.Check{Name: was.Name, State: api.OK, Reason: reason})

@@ -12,9 +12,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/cluster/membership"
-	"stellar.io/stellar/internal/observe/health"
 )
 
 // Pauses between two looks: short first, since most waits are.
@@ -115,7 +114,7 @@ func readyNow(cl *client.Client, seen *api.StatusReport) condition {
 // peer that is cut off.
 func withoutPartialFailures(r api.StatusReport) api.StatusReport {
 	r.Checks = slices.DeleteFunc(r.Checks, func(c api.Check) bool {
-		return c.Name == api.CheckEncryption || c.Name == api.CheckNetworkFailed || c.Name == api.CheckIPv6
+		return cause.KindOf(c.Name).Is(cause.KeepsReady)
 	})
 	return r
 }
@@ -128,7 +127,7 @@ func checkReady(r api.StatusReport) error {
 	if err := checkOK(r, api.CheckReady); err != nil {
 		return err
 	}
-	if pending, ok := r.Check(health.DockerPending); ok {
+	if pending, ok := r.Check(cause.CheckDockerPending); ok {
 		return notYet{pending.Reason}
 	}
 	return nil
@@ -144,7 +143,7 @@ func attachesNow(cl *client.Client) condition {
 		if err := checkReady(withoutPartialFailures(r)); err != nil {
 			return err
 		}
-		if member, _ := r.Check(membership.CheckName); member.State == api.Warn {
+		if member, _ := r.Check(cause.CheckMembership); member.State == api.Warn {
 			return notYet{member.Reason}
 		}
 		return nil
@@ -159,7 +158,7 @@ func readyExceptContainerd(cl *client.Client) condition {
 			return err
 		}
 		// The agent reports this check only once the node is up.
-		if c, isUp := r.Check("containerd"); isUp && c.State != api.OK {
+		if c, isUp := r.Check(cause.CheckContainerd); isUp && c.State != api.OK {
 			return nil
 		}
 		return attachesNow(cl)(ctx)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/bootstrap"
@@ -23,8 +24,6 @@ const (
 	searchInterval = 10 * time.Second
 	// tokenTimeout lets a control node without a leader give that reason before the applicant's request times out.
 	tokenTimeout = 5 * time.Second
-	// checkListed is the status check of a member whose listed control node is in another cluster.
-	checkListed = "cluster-join"
 )
 
 // listedMember uses the list of control nodes in a member's configuration: it admits machines by the secret,
@@ -112,7 +111,7 @@ func (l *listedMember) try(ctx context.Context, entry string) (answer bootstrap.
 // report adds a check to `stellar status` if a listed machine is in another cluster.
 func (l *listedMember) report(add membership.AddCheck) {
 	if a := l.foreign.Load(); a != nil {
-		add(checkListed, api.Err, fmt.Sprintf("the listed control node %s is in another cluster, %.12s", a.Entry, a.Cluster),
+		add(cause.CheckClusterJoin, api.Err, fmt.Sprintf("the listed control node %s is in another cluster, %.12s", a.Entry, a.Cluster),
 			"if other control nodes still have this cluster, reset that node; if all were reinstalled, restore a backup there: "+
 				hint.AsRoot("stellar cluster restore FILE").Elsewhere().Quoted()+
 				"; if there is no backup, move this machine to the new cluster: "+hint.AsRoot("stellar agent reset", "stellar cluster join").Quoted())

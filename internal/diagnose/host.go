@@ -150,7 +150,7 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	}
 	if notYet != nil {
 		g.Status = slices.DeleteFunc(status.Checks, func(c api.Check) bool {
-			return c.State != api.Err || !slices.Contains([]string{membership.CheckName, "store", cause.Kernel}, c.Name)
+			return c.State != api.Err || !cause.KindOf(c.Name).Is(cause.BeforeStart)
 		})
 		g.Unsent = []check.Unsent{{Reason: notYet.Error(), Excused: !b.node.HasCluster()}}
 		f, err := collect(ctx, b.cfg, g)

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose/check"
@@ -84,7 +85,7 @@ func remembered(ctx context.Context, cfg config.Config, self *membership.Self, g
 		}
 	}
 	if err := self.Fenced(); err != nil {
-		g.Status = append(g.Status, api.Check{Name: membership.CheckName, State: api.Err, Reason: err.Error(), Problem: err.Error()})
+		g.Status = append(g.Status, api.Check{Name: cause.CheckMembership, State: api.Err, Reason: err.Error(), Problem: err.Error()})
 		if errors.Is(err, membership.ErrRemoved) {
 			g.Member, g.Wants = false, routes.Wants{}
 			return nil

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/plural"
 	"stellar.io/stellar/internal/cluster/membership"
-	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -177,7 +177,7 @@ func (n *Node) awaitMode(ctx context.Context, p *parts) error {
 // checkMode says how containers are attached, and whether that is as configured.
 func (n *Node) checkMode() api.Check {
 	if note := n.mode.Load(); note != nil {
-		return api.Check{Name: health.Mode, State: note.state, Reason: note.reason}.WithFix(note.fix)
+		return api.Check{Name: cause.CheckMode, State: note.state, Reason: note.reason}.WithFix(note.fix)
 	}
-	return api.Check{Name: health.Mode, State: api.OK, Reason: n.current().Subnet.Mode.String()}
+	return api.Check{Name: cause.CheckMode, State: api.OK, Reason: n.current().Subnet.Mode.String()}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/observe/health"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/ipam"
 )
 
@@ -38,16 +38,13 @@ func (c *joinClock) isRecent() bool {
 // checkRecentJoin implements health.Backend.RecentJoin.
 func (n *Node) checkRecentJoin(checks []api.Check) []api.Check {
 	mayBeTemporary := func(c api.Check) bool {
-		switch c.Name {
-		case "network", "raft", api.CheckLeader, api.CheckIPv6:
-			return c.State != api.OK
-		case "dns":
+		if c.Name == cause.CheckDNS {
 			return strings.HasPrefix(c.Reason, dnsServerSilent)
 		}
-		return false
+		return c.State != api.OK && cause.KindOf(c.Name).Is(cause.NormalAfterJoin)
 	}
 	if !n.joins.isRecent() || !slices.ContainsFunc(checks, mayBeTemporary) {
 		return nil
 	}
-	return []api.Check{{Name: health.RecentJoin, State: api.OK, Reason: "a node has just joined, so warnings may end within seconds"}}
+	return []api.Check{{Name: cause.CheckRecentJoin, State: api.OK, Reason: "a node has just joined, so warnings may end within seconds"}}
 }

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
@@ -165,15 +166,14 @@ func (n *Self) CheckCertificate(add AddCheck) {
 	if tls == nil {
 		return
 	}
-	const name = "certificate"
 	switch err := tls.Check(); {
 	case OutOfDate(err):
-		add(name, api.Err, err.Error()+". If this node's clock is right, other nodes reject its certificate",
+		add(cause.CheckCertificate, api.Err, err.Error()+". If this node's clock is right, other nodes reject its certificate",
 			"join again with a fresh token: stellar cluster join HOST:PORT --token-file FILE")
 	case err != nil:
-		add(name, api.Err, err.Error())
+		add(cause.CheckCertificate, api.Err, err.Error())
 	default:
 		until, _ := tls.Expires()
-		add(name, api.OK, "until "+until.UTC().Format(time.DateTime))
+		add(cause.CheckCertificate, api.OK, "until "+until.UTC().Format(time.DateTime))
 	}
 }

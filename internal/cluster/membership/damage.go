@@ -19,9 +19,6 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// storeCheck is the name of status's check of the disk and what is on it.
-const storeCheck = "store"
-
 // checkStore checks that the store is intact before anything works on it. A damaged one is
 // set aside, never removed, and the node becomes another incarnation, for this one may
 // have forgotten a vote or an entry that it had acknowledged. The node then belongs to

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/raftstore/holder"
 )
 
@@ -15,9 +16,6 @@ var (
 	ErrLeftBehind = errors.New("the cluster was restored or recovered without this node")
 	errDrained    = errors.New("node is draining")
 )
-
-// CheckName names the status check of the membership.
-const CheckName = "membership"
 
 // RejoinHint is for a node that has left its cluster or was removed.
 const RejoinHint = "to use this machine again: `stellar cluster join HOST:PORT --token-file FILE`, or `stellar cluster init`"
@@ -80,30 +78,29 @@ func (n *Member) checkOwnRecord() error {
 // checkMembership adds the membership check to `stellar status`. The check is OK if this node may allocate addresses.
 // If it may not, the check gives the reason.
 func (n *Member) checkMembership(add AddCheck) {
-	const name = CheckName
 	if err := n.CutOff(); err != nil {
 		outlook, fix := n.fenceHint(err)
 		if errors.Is(err, ErrOutOfRaft) {
 			fix = n.reenterFix()
 		}
-		add(name, api.Err, err.Error()+": no new endpoints, running containers keep their networks"+outlook, fix)
+		add(cause.CheckMembership, api.Err, err.Error()+": no new endpoints, running containers keep their networks"+outlook, fix)
 		return
 	}
 	if n.Holder != nil {
 		if _, err := n.Holder.Status(); errors.Is(err, holder.ErrFenced) {
-			add(name, api.Err, err.Error()+": no new endpoints, running containers keep their networks")
+			add(cause.CheckMembership, api.Err, err.Error()+": no new endpoints, running containers keep their networks")
 			return
 		}
 	}
 	if err := n.checkOwnRecord(); err != nil {
-		add(name, api.Warn, err.Error()+": no new endpoints until `stellar node drain "+n.id.Name+" --off`")
+		add(cause.CheckMembership, api.Warn, err.Error()+": no new endpoints until `stellar node drain "+n.id.Name+" --off`")
 		return
 	}
 	if err := n.contact.expired(); err != nil {
-		add(name, api.Err, err.Error()+": no new endpoints until a leader answers, running containers keep their networks")
+		add(cause.CheckMembership, api.Err, err.Error()+": no new endpoints until a leader answers, running containers keep their networks")
 		return
 	}
-	add(name, api.OK, "")
+	add(cause.CheckMembership, api.OK, "")
 }
 
 // NoteLeaderContact reports whether this node has recently heard from a leader, and whether it is the leader itself. If

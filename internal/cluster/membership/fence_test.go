@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/internal/testx/lone"
@@ -99,7 +100,7 @@ func testRemovedNodeGoesOn(t *testing.T) {
 	}
 	told := false
 	again.Report(func(name string, state api.CheckState, _ string, _ ...string) {
-		told = told || name == CheckName && state == api.Err
+		told = told || name == cause.CheckMembership && state == api.Err
 	})
 	if !told {
 		t.Error("status does not say it while the node starts")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/ipam"
@@ -35,13 +36,13 @@ func (n *Member) checkRaft(add AddCheck) {
 	s := n.Store.Stats()
 	switch {
 	case s.FSMError != nil:
-		add("raft", api.Err, fmt.Sprintf("stopped: %v", s.FSMError), stoppedHint(s.FSMError))
+		add(cause.CheckRaft, api.Err, fmt.Sprintf("stopped: %v", s.FSMError), stoppedHint(s.FSMError))
 	case s.State == "following" && s.Following == "":
-		add("raft", api.Warn, "follows no server: none is reachable; using the last known state")
+		add(cause.CheckRaft, api.Warn, "follows no server: none is reachable; using the last known state")
 	case s.State == "following":
-		add("raft", api.OK, fmt.Sprintf("follows %s, %d behind, index %d", n.NameOf(s.Following), s.Behind, s.AppliedIndex))
+		add(cause.CheckRaft, api.OK, fmt.Sprintf("follows %s, %d behind, index %d", n.NameOf(s.Following), s.Behind, s.AppliedIndex))
 	default:
-		add("raft", api.OK, fmt.Sprintf("%s, term %d, index %d", s.State, s.Term, s.AppliedIndex))
+		add(cause.CheckRaft, api.OK, fmt.Sprintf("%s, term %d, index %d", s.State, s.Term, s.AppliedIndex))
 	}
 	switch {
 	case n.OutOfRaft():
@@ -125,10 +126,10 @@ func stoppedHint(err error) string {
 func (n *Self) Report(add AddCheck) {
 	n.CheckCertificate(add)
 	if err := n.Lost(); err != nil {
-		add(storeCheck, api.Err, err.Error(), FixOf(err))
+		add(cause.CheckStore, api.Err, err.Error(), FixOf(err))
 	}
 	if err := n.Fenced(); err != nil {
-		add(CheckName, api.Err, err.Error())
+		add(cause.CheckMembership, api.Err, err.Error())
 	}
 }
 
@@ -146,12 +147,12 @@ func (n *Member) checkDisk(add AddCheck) {
 	_, journal := n.Holder.Status()
 	switch {
 	case s.DiskError != nil: // A write that is being retried also counts as hanging.
-		add(storeCheck, api.Err, fmt.Sprintf("the raft log cannot be written: %v (retrying)", s.DiskError), "free disk space or replace the disk")
+		add(cause.CheckStore, api.Err, fmt.Sprintf("the raft log cannot be written: %v (retrying)", s.DiskError), "free disk space or replace the disk")
 	case s.DiskHung:
-		add(storeCheck, api.Err, fmt.Sprintf("the disk has not answered for %s: Raft is paused on this node; running containers keep their networks", s.DiskBusy.Round(time.Second)))
+		add(cause.CheckStore, api.Err, fmt.Sprintf("the disk has not answered for %s: Raft is paused on this node; running containers keep their networks", s.DiskBusy.Round(time.Second)))
 	case holder.Unwritable(journal):
-		add(storeCheck, api.Err, fmt.Sprintf("no new endpoints: %v (retrying)", journal))
+		add(cause.CheckStore, api.Err, fmt.Sprintf("no new endpoints: %v (retrying)", journal))
 	default:
-		add(storeCheck, api.OK, "")
+		add(cause.CheckStore, api.OK, "")
 	}
 }

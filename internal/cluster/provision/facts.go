@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/versions"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -63,7 +64,7 @@ func (m Machine) Inspect(ctx context.Context, release string) (Facts, error) {
 	if status.Node == "" && ctx.Err() != nil {
 		return f, err
 	}
-	check, _ := status.Check(membership.CheckName)
+	check, _ := status.Check(cause.CheckMembership)
 	f.Running, f.Fenced = status.Node != "", check.State == api.Err
 	f.Name, f.Cluster = cmp.Or(status.Node, f.Name), cmp.Or(status.Cluster, f.Cluster)
 	return f, nil

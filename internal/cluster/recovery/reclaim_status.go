@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
@@ -87,10 +88,6 @@ func (rc *Reclaimer) lostClients() (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// reclaimCheck is the name of a check in `stellar status`. The check shows which nodes have yet to report their subnets
-// after a recovery.
-const reclaimCheck = "reclaim"
-
 // checkReclaim adds a status check that shows which nodes have yet to report their subnets after a recovery. Only the
 // leader knows this, so other nodes copy the check from the leader's status.
 func (rc *Reclaimer) checkReclaim(ctx context.Context, add membership.AddCheck) {
@@ -99,34 +96,34 @@ func (rc *Reclaimer) checkReclaim(ctx context.Context, add membership.AddCheck) 
 			return
 		}
 		r, answered := membership.AskLeader(ctx, rc.member, (*client.Client).Status)
-		if c, ok := r.Check(reclaimCheck); answered && ok {
+		if c, ok := r.Check(cause.CheckReclaim); answered && ok {
 			problem, fix := c.Reason, ""
 			if c.State == api.Err { // Only a refused claim has a fix.
 				problem, fix = c.Parts()
 			}
-			add(c.Name, c.State, problem, fix)
+			add(cause.CheckReclaim, c.State, problem, fix)
 		}
 		return
 	}
 	if lost := rc.lostClients(); len(lost) > 0 {
-		add("clients-lost", api.Warn, "these clients are newer than the backup and cut off: "+strings.Join(lost, ", ")+
+		add(cause.CheckClientsLost, api.Warn, "these clients are newer than the backup and cut off: "+strings.Join(lost, ", ")+
 			"; restore a newer snapshot, or add each again: stellar client add NAME")
 	}
 	const finish = "no new subnet is allocated until `stellar cluster end-reclaim`"
 	generation := rc.member.Incarnation().Generation
 	switch p := rc.ReclaimProgress(); {
 	case len(p.Refused) > 0:
-		add(reclaimCheck, api.Err, fmt.Sprintf("generation %d: %s", generation, strings.Join(p.Refused, "; ")), p.ConflictFix)
+		add(cause.CheckReclaim, api.Err, fmt.Sprintf("generation %d: %s", generation, strings.Join(p.Refused, "; ")), p.ConflictFix)
 	case !p.Active:
 	case !p.Complete():
 		missing := p.Waiting
 		for _, name := range p.Unknown {
 			missing = append(missing, name+" (joined after the backup)")
 		}
-		add(reclaimCheck, api.Warn, fmt.Sprintf("generation %d: %d of %d nodes have claimed their subnets, missing: %s; %s",
+		add(cause.CheckReclaim, api.Warn, fmt.Sprintf("generation %d: %d of %d nodes have claimed their subnets, missing: %s; %s",
 			generation, p.Members-len(p.Waiting), p.Members+len(p.Unknown), strings.Join(missing, ", "), finish))
 	default:
-		add(reclaimCheck, api.Warn, fmt.Sprintf("generation %d: %s; %s", generation, allClaimed(p.Members), finish))
+		add(cause.CheckReclaim, api.Warn, fmt.Sprintf("generation %d: %s; %s", generation, allClaimed(p.Members), finish))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/replica"
@@ -24,8 +25,6 @@ import (
 const (
 	// restoredFile is the file in the data directory that records that this server was restored from a backup.
 	restoredFile = "restored.json"
-	// RestoreCheck is the name of the status check that a restored server shows until the reclaim ends.
-	RestoreCheck = "restore"
 	// restorePollInterval is how often a restored server checks whether all members have reported their subnets.
 	restorePollInterval = 200 * time.Millisecond
 )
@@ -198,8 +197,8 @@ func (w *Watcher) checkRestore(add membership.AddCheck) {
 		parts = append(parts, p.ConflictFix)
 	}
 	if len(parts) == 0 {
-		add(RestoreCheck, api.Warn, "all members have answered; waiting a few seconds for nodes that joined after the backup")
+		add(cause.CheckRestore, api.Warn, "all members have answered; waiting a few seconds for nodes that joined after the backup")
 		return
 	}
-	add(RestoreCheck, api.Warn, strings.Join(parts, "; ")+"; to finish without them: stellar cluster end-reclaim")
+	add(cause.CheckRestore, api.Warn, strings.Join(parts, "; ")+"; to finish without them: stellar cluster end-reclaim")
 }

@@ -19,6 +19,7 @@ import (
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/plural"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -162,7 +163,7 @@ func (r *Router) Report(add membership.AddCheck) {
 	switch {
 	case server != "":
 		add(api.CheckLeader, api.OK, "")
-		add("servers", api.OK, fmt.Sprintf("server %s has sent %s", server, plural.Count(known, "subnet")))
+		add(cause.CheckServers, api.OK, fmt.Sprintf("server %s has sent %s", server, plural.Count(known, "subnet")))
 	default:
 		why := cmp.Or(err, errors.New("connecting to the servers"))
 		add(api.CheckLeader, api.Warn, fmt.Sprintf("no updates from any server; using the %d known subnets: %v", known, why))

@@ -364,13 +364,24 @@ func connected(prefix string, table uint32) nlx.TableRoute {
 	return nlx.TableRoute{Route: nlx.Route{Dst: netip.MustParsePrefix(prefix), Index: 9, Type: unix.RTN_UNICAST, Scope: unix.RT_SCOPE_LINK}, Table: table}
 }
 
-// TestCodesAreExplained: what a finding may be called, and what the set-ups expect, is
-// on the page that users read.
+// TestCodesAreExplained requires a row in the manual for each row of the table of causes, and a row in that table for the
+// code of each broken set-up.
 func TestCodesAreExplained(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
+	}
+	var firstCells string
+	for line := range strings.Lines(string(page)) {
+		if cells := strings.Split(line, "|"); len(cells) > 2 {
+			firstCells += cells[1]
+		}
+	}
+	for _, k := range cause.Kinds {
+		if !strings.Contains(firstCells, "`"+k.Code+"`") {
+			t.Errorf("docs/troubleshooting.md has no row for %s", k.Code)
+		}
 	}
 	list, err := broken.Load("../../../testdata/broken")
 	if err != nil {
@@ -379,13 +390,9 @@ func TestCodesAreExplained(t *testing.T) {
 	if len(list.Broken) < 30 || len(list.Healthy) < 5 {
 		t.Errorf("%d broken and %d healthy set-ups, at least 30 and 5 are promised", len(list.Broken), len(list.Healthy))
 	}
-	codes := slices.Clone(cause.Order)
 	for _, s := range list.Broken {
-		codes = append(codes, s.Code)
-	}
-	for _, code := range codes {
-		if !strings.Contains(string(page), "`"+code+"`") {
-			t.Errorf("docs/troubleshooting.md does not say what %s means", code)
+		if cause.KindOf(s.Code).Code == "" {
+			t.Errorf("cause.Kinds has no row for %s, the code of the set-up %s", s.Code, s.Name)
 		}
 	}
 }

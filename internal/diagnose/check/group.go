@@ -35,7 +35,8 @@ func (j *judgement) commandFor(command, container string) string {
 
 // causeOf returns the key by which a finding is merged with others. ok is false if the finding always stands alone.
 func (j *judgement) causeOf(found api.CheckFinding) (key causeKey, ok bool) {
-	key = causeKey{code: found.Code, severity: found.Severity, noun: "container", origin: found.Origin, fix: found.Mend}
+	kind := cause.KindOf(found.Code)
+	key = causeKey{code: found.Code, severity: found.Severity, noun: kind.Noun, origin: found.Origin, fix: found.Mend}
 	if found.Mend == cause.FixEndpoint(found.Subject) {
 		key.fix = cause.FixEndpoint("--all")
 	}
@@ -44,24 +45,10 @@ func (j *judgement) causeOf(found api.CheckFinding) (key causeKey, ok bool) {
 			key.fix, key.takesNames = command, true
 		}
 	}
-	switch found.Code {
-	case cause.Endpoint, cause.Sidecar, cause.ContainerResolver, cause.IPv6Container, cause.DefaultRoute:
-		return key, true
-	case cause.PortForward:
-		key.noun = "port"
-		return key, true
-	case cause.RouteMissing:
-		key.noun = "route"
-		return key, true
-	case cause.Guard, cause.DNSUnreachable, cause.Neighbour:
-		// These findings can be about a container, a node or a firewall table. Merge only those about a container,
-		// which are recognizable by a subject of the form NAMESPACE/ID.
-		return key, strings.Contains(found.Subject, "/")
-	case cause.HostLinkDown, cause.HostLinkBridge, cause.HostRoute, cause.ContainerLinkDown, cause.ContainerAddress, cause.ContainerMAC,
-		cause.ContainerRoute, cause.ContainerNeighbour, cause.ContainerDNS, cause.ContainerFilter, cause.DockerIgnored:
-		return key, true
+	if kind.Is(cause.MixedSubjects) {
+		return key, strings.Contains(found.Subject, "/") // A container's subject has the form NAMESPACE/ID.
 	}
-	return key, false
+	return key, kind.Noun != ""
 }
 
 // mergeByCause merges findings that have the same cause. It keeps the first finding of each group, and appends the
@@ -109,15 +96,6 @@ func affectedBy(f api.CheckFinding) []string {
 	return strings.FieldsFunc(f.Affected, func(r rune) bool { return r == ',' })
 }
 
-// clusterWideCauses are problems of the cluster's state, which is the same on every node.
-var clusterWideCauses = []string{cause.NameShared, cause.NameShadowed, cause.ServiceCopies, cause.Quorum}
-
-// sharedCauses are problems of one node, port or network that several nodes can notice.
-var sharedCauses = []string{
-	cause.PeerUnreachable, cause.AgentDown, cause.NoLeader, cause.Clock, cause.AllowFrom, cause.Router, cause.WireGuard, cause.PortForward, cause.PortSilent,
-	cause.PortMasquerade,
-}
-
 // MergeAcross keeps one finding for each cause that several nodes have reported. Unless the cause is cluster-wide, the
 // message names the other reporting nodes.
 func MergeAcross(found []api.CheckFinding) (merged []api.CheckFinding) {
@@ -127,9 +105,9 @@ func MergeAcross(found []api.CheckFinding) (merged []api.CheckFinding) {
 			sameCause := o.Code == f.Code && o.Subject == f.Subject && o.Mend == f.Mend
 			return sameCause && o.Severity == f.Severity && o.Node != f.Node
 		})
-		switch {
-		case i >= 0 && slices.Contains(clusterWideCauses, f.Code):
-		case i >= 0 && slices.Contains(sharedCauses, f.Code):
+		switch scope := cause.KindOf(f.Code).Scope; {
+		case i >= 0 && scope == cause.Cluster:
+		case i >= 0 && scope == cause.SeveralNodes:
 			reporters[i] = appendOnce(reporters[i], f.Node)
 		default:
 			merged = append(merged, f)

@@ -66,7 +66,7 @@ func TestOneFindingForOneCause(t *testing.T) {
 			f.Docker.Containers = append(f.Docker.Containers, DockerContainer{Who: name, Name: name, Asks: true})
 		}, 1, ""},
 		{"the DNS server is down", func(f *Facts, name string) {
-			f.Status = []api.Check{{Name: statusDNS, State: api.Warn, Reason: "the DNS server does not answer"}}
+			f.Status = []api.Check{{Name: cause.CheckDNS, State: api.Warn, Reason: "the DNS server does not answer"}}
 			f.Docker.Nameless = append(f.Docker.Nameless, Nameless{Who: "moby/" + name, Name: name, Problem: "refused"})
 		}, 1, "systemctl restart stellar-dns"},
 		{"containers have flushed their rules", func(f *Facts, name string) {
@@ -144,7 +144,7 @@ func TestPortsOfOneStoppedProxy(t *testing.T) {
 // TestDeadUpstreamNeedsNoRestart: a warning about the host's resolvers must not lead to a restart of Stellar's DNS server.
 func TestDeadUpstreamNeedsNoRestart(t *testing.T) {
 	t.Parallel()
-	if DNSServerFails([]api.Check{{Name: statusDNS, State: api.Warn, Serving: true, Reason: "answering at 172.16.0.1, but 192.0.2.53 does not answer"}}) {
+	if DNSServerFails([]api.Check{{Name: cause.CheckDNS, State: api.Warn, Serving: true, Reason: "answering at 172.16.0.1, but 192.0.2.53 does not answer"}}) {
 		t.Error("the DNS server counts as failed")
 	}
 }

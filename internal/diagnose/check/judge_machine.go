@@ -25,9 +25,6 @@ const (
 	oldestRuntime = "1.0"
 )
 
-// statusStore is the status check of the Raft log and the journal.
-const statusStore = "store"
-
 // machine judges what is no part of the network.
 func (j *judgement) machine() {
 	m := j.f.Machine
@@ -127,17 +124,17 @@ func (j *judgement) agent() {
 	}
 	m := j.f.Machine
 	badDisk := m.ReadOnly || m.NoInodes || m.FreeKnown && m.Free < leastFree
-	storeFails := slices.ContainsFunc(j.f.Status, func(c api.Check) bool { return c.Name == statusStore && c.State == api.Err })
+	storeFails := slices.ContainsFunc(j.f.Status, func(c api.Check) bool { return c.Name == cause.CheckStore && c.State == api.Err })
 	for _, c := range j.f.Status {
 		switch {
-		case badDisk && storeFails && (c.Name == statusStore || c.Name == api.CheckLeader && j.f.Server): // and to recover would do harm
+		case badDisk && storeFails && (c.Name == cause.CheckStore || c.Name == api.CheckLeader && j.f.Server): // and to recover would do harm
 		case c.Name == api.CheckLeader && j.f.OutOfRaft: // The check "membership" has the cause.
 		case c.Name == cause.Quorum && c.State != api.OK && !j.f.leaderless():
 			problem, fix := partsOf(c)
 			j.warn(c.Name, "raft", problem, fix)
 		case c.Name == api.CheckLeader && c.State != api.OK:
 			j.error(cause.NoLeader, "raft", c.Reason+": the cluster accepts no changes", j.f.leaderMend())
-		case c.Name == "addresses" && c.State == api.Err:
+		case c.Name == cause.CheckAddresses && c.State == api.Err:
 			j.error(cause.SubnetFull, j.f.Subnet.String(), c.Reason, "stellar ipam check finds leaked addresses")
 		case c.Name == api.CheckEncryption: // Facts.Tunnels has each cause
 		case c.Name == api.CheckIPv6: // Facts.IPv6 has each cause

@@ -37,31 +37,16 @@ func (u Unsent) String() string {
 
 var (
 	// localCauses are the codes of faults that keep containers from reaching their own host.
-	localCauses = []string{
-		cause.Kernel, cause.BridgeMissing, cause.BridgeDown, cause.GatewayMissing, cause.BridgeDrop, cause.IngressDrop, cause.RangeOverlap,
-		cause.RouteRule, cause.Connections, cause.NetworkFailed, cause.Guard,
-	}
+	localCauses = cause.Codes(cause.Local)
 	// pathCauses are the codes of faults that can explain a failed probe to any other node.
-	pathCauses = append([]string{
-		cause.UplinkDown, cause.NodeAddress, cause.AddressDuplicate, cause.Forwarding, cause.RouteForeign, cause.RouteMissing, cause.RPFilter, cause.XfrmDrop,
-		cause.BrNetfilter, cause.ForwardDrop, cause.WireGuard, cause.TunnelKey, cause.UDPFiltered, cause.NoRelay, cause.Router,
-	}, localCauses...)
-	// transientCauses are the codes that can appear briefly while a node starts or resumes, or while a change
-	// propagates.
-	transientCauses = []string{
-		cause.NoLeader, cause.AgentDown, cause.PeerUnreachable, cause.NotAdjacent, cause.UDPFiltered, cause.TunnelKey, cause.NoRelay, cause.RouteMissing,
-		cause.UplinkDown, cause.IPv6Host, cause.IPv6Peer, cause.IPv6Container, cause.DNSUnreachable, cause.PacketsLost, cause.ContainerdDown, statusDNS,
-		cause.NotProbed, cause.DockerRules, cause.Exit, cause.ExitSilent,
-	}
+	pathCauses = cause.Codes(cause.Local | cause.OnPath)
 )
-
-// statusDNS is the name of the DNS server's status check. It is also the code of the corresponding finding.
-const statusDNS = "dns"
 
 // MaySettle reports whether any finding may disappear by itself once a change in progress has finished.
 func MaySettle(found []api.CheckFinding) bool {
 	return slices.ContainsFunc(found, func(f api.CheckFinding) bool {
-		return slices.Contains(transientCauses, f.Code) || f.Code == cause.Endpoint && f.Severity == api.SeverityWarning
+		agentRetries := f.Code == cause.Endpoint && f.Severity == api.SeverityWarning
+		return cause.KindOf(f.Code).Is(cause.Transient) || agentRetries
 	})
 }
 
@@ -72,7 +57,7 @@ func (j *judgement) probes() {
 		switch {
 		case p.Problem == "":
 		case p.Peer == "":
-			if !j.has(append([]string{cause.DNSUnreachable, statusDNS}, localCauses...), "") {
+			if !j.has(append([]string{cause.DNSUnreachable, cause.CheckDNS}, localCauses...), "") {
 				j.error(cause.DNSUnreachable, j.f.Node, fmt.Sprintf("containers of network %s resolve no names: a query to the DNS server at %s failed (%s)%s", p.Network, p.Target, p.Problem, j.f.dnsWarning()),
 					cause.FixDNS(DNSServerFails(j.f.Status)))
 			}
@@ -116,13 +101,13 @@ func (j *judgement) unsent() {
 // DNSServerFails reports whether the agent's status shows a problem of the DNS server.
 func DNSServerFails(status []api.Check) bool {
 	return slices.ContainsFunc(status, func(c api.Check) bool {
-		return c.Name == statusDNS && c.State != api.OK && !c.Serving
+		return c.Name == cause.CheckDNS && c.State != api.OK && !c.Serving
 	})
 }
 
 // dnsWarning returns the agent's warning about the DNS server as a suffix for a message, or "" if there is no warning.
 func (f Facts) dnsWarning() string {
-	if i := slices.IndexFunc(f.Status, func(c api.Check) bool { return c.Name == statusDNS && c.State == api.Warn }); i >= 0 {
+	if i := slices.IndexFunc(f.Status, func(c api.Check) bool { return c.Name == cause.CheckDNS && c.State == api.Warn }); i >= 0 {
 		return "; " + f.Status[i].Reason
 	}
 	return ""

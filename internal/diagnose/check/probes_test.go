@@ -176,7 +176,7 @@ func TestUnwritableDisk(t *testing.T) {
 		f := healthy()
 		m.DataDir, m.Mount = "/srv/stellar", "/srv"
 		f.Machine, f.Server = m, true
-		f.Status = []api.Check{{Name: api.CheckLeader, State: api.Warn}, {Name: statusStore, State: api.Err}}
+		f.Status = []api.Check{{Name: api.CheckLeader, State: api.Warn}, {Name: cause.CheckStore, State: api.Err}}
 		if found := Judge(f); len(found) != 1 || !strings.Contains(found[0].Mend, want) {
 			t.Errorf("want %s: %+v", want, found)
 		}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 const (
@@ -22,8 +23,6 @@ const (
 	ProbeTimeout = 2 * time.Second
 	// maxProbes limits the concurrent probes of a listing, because each occupies a thread.
 	maxProbes = 256
-
-	checkName = "external-services"
 )
 
 // Services returns the node's services, sorted by name. The caller must not change them.
@@ -63,7 +62,7 @@ func (k *Keeper) Checks() []api.Check {
 	if !isDamaged {
 		return nil
 	}
-	check := api.Check{Name: checkName, State: api.Err, Reason: damage.Error()}
+	check := api.Check{Name: cause.CheckExternalServices, State: api.Err, Reason: damage.Error()}
 	return []api.Check{check.WithFix(damage.Hint)}
 }
 

@@ -15,9 +15,6 @@ import (
 // maxListed is the maximum number of networks listed in one message.
 const maxListed = 5
 
-// checkReclaimed is the name of the status check for networks that were recovered from a node after a restore.
-const checkReclaimed = "network-reclaimed"
-
 func networkFailure(name string, err error) error {
 	return fmt.Errorf("network %s has failed on this node: %w", name, err)
 }
@@ -67,7 +64,7 @@ func (m *Manager) Checks() (checks []api.Check) {
 		}
 	}
 	if len(reclaimed) > 0 {
-		checks = append(checks, api.Check{Name: checkReclaimed, State: api.Warn, Reason: fmt.Sprintf(
+		checks = append(checks, api.Check{Name: cause.CheckNetworkReclaimed, State: api.Warn, Reason: fmt.Sprintf(
 			"these networks were missing from the backup and were recovered from a node, without grants and closed to connections from outside the cluster: %s; restore a newer snapshot, or confirm each network's access: %s",
 			strings.Join(reclaimed, ", "), setCommand(reclaimed[0], ipam.AllowNone))})
 	}

@@ -75,7 +75,7 @@ func TestJudge(t *testing.T) {
 			var got, text []string
 			for _, f := range tt.in.judge() {
 				got, text = append(got, f.Code+" "+f.Subject), append(text, f.Message+" "+f.Mend)
-				if f.Mend == "" || cause.Place(f.Code) == len(cause.Order) {
+				if f.Mend == "" || cause.KindOf(f.Code).Code == "" {
 					t.Errorf("%+v has no place or no next step", f)
 				}
 			}

@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/plural"
 	"stellar.io/stellar/internal/linux/hold"
@@ -22,17 +23,17 @@ const longestDeadline = time.Minute
 // container's network is up, and names the running containers for which the deadline was too short.
 func checkHold(p *service.Parts, deadline time.Duration, add addCheck) {
 	if p.Hold == nil {
-		add("hold", api.OK, "switched off: a program may start before its network is up")
+		add(cause.CheckHold, api.OK, "switched off: a program may start before its network is up")
 		return
 	}
 	s := p.Hold.Status()
 	if !s.Working {
-		add("hold", api.Warn, s.Reason+": a program may start before its network is up")
+		add(cause.CheckHold, api.Warn, s.Reason+": a program may start before its network is up")
 		return
 	}
 	late := startedByDeadline(p.Agent.Endpoints(), p.Hold)
 	if len(late) == 0 {
-		add("hold", api.OK, fmt.Sprintf("%s held so far, %d now", plural.Count(int(s.Holds), "program"), s.Holding))
+		add(cause.CheckHold, api.OK, fmt.Sprintf("%s held so far, %d now", plural.Count(int(s.Holds), "program"), s.Holding))
 		return
 	}
 	problem := fmt.Sprintf("the hold of %s ran out, so these containers started before their network and names were ready: %s", deadline, strings.Join(late, ", "))
@@ -40,7 +41,7 @@ func checkHold(p *service.Parts, deadline time.Duration, add addCheck) {
 	if deadline < longestDeadline {
 		fix += "; to hold programs longer from now on: " + hint.SetConfig("hold.deadline", "1m").Quoted()
 	}
-	add("hold", api.Warn, problem, fix)
+	add(cause.CheckHold, api.Warn, problem, fix)
 }
 
 // startedByDeadline returns the sorted names of the running containers that are late because their hold has expired.

@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // alivePatience is how long the parts of the agent may take to answer before it counts
@@ -87,20 +87,12 @@ func plainText(w http.ResponseWriter, code int) {
 func writeReady(w http.ResponseWriter, report api.StatusReport, ignoreLeader, verbose bool) {
 	keeps := func(c api.Check) bool {
 		switch c.Name {
-		case api.CheckReady, membership.CheckName: // The membership of a drained node is a warning.
+		case api.CheckReady, cause.CheckMembership: // The membership of a drained node is a warning.
 			return c.State != api.OK
 		case api.CheckLeader:
 			return c.State != api.OK && !ignoreLeader
-		case Mode:
-			return false // containers are attached in either mode
-		case api.CheckEncryption:
-			return false // and while a peer is cut off
-		case api.CheckNetworkFailed:
-			return false // the other networks attach
-		case api.CheckIPv6:
-			return false // containers get IPv4
 		}
-		return c.State == api.Err
+		return c.State == api.Err && !cause.KindOf(c.Name).Is(cause.KeepsReady)
 	}
 	code, word := http.StatusOK, "ready"
 	for _, name := range []string{api.CheckReady, api.CheckLeader} {

@@ -40,6 +40,7 @@ func TestReadyz(t *testing.T) {
 		{"starting", []api.Check{starting, away}, true, false, 503, "WARN ready: waiting for containerd\nnot ready\n"},
 		{"drained", []api.Check{ready, leader, check("membership", api.Warn, "draining")}, false, false, 503, "WARN membership: draining\nnot ready\n"},
 		{"an error", []api.Check{ready, leader, full}, true, false, 503, "ERR  disk: full\nnot ready\n"},
+		{"a pending change of mode", []api.Check{ready, leader, check("mode", api.Err, "bridge, but configured as routed")}, false, false, 200, "ready\n"},
 		{"nothing is known", nil, false, false, 503, "ERR  ready: not known\nERR  leader: not known\nnot ready\n"},
 	} {
 		w := httptest.NewRecorder()

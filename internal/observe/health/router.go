@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/routers"
 	"stellar.io/stellar/routes"
@@ -28,9 +29,9 @@ func (r *Router) status(add addCheck) {
 	}
 	r.Report(add)
 	if off := notForwarding(r.Routes.Status(), os.DirFS("/proc/sys/net/ipv4/conf")); len(off) > 0 {
-		add("forwarding", api.Err, "IP forwarding is off for traffic from the nodes", hint.AsRoot("sysctl -w "+strings.Join(off, " ")).String()+", and add the same to /etc/sysctl.d")
+		add(cause.Forwarding, api.Err, "IP forwarding is off for traffic from the nodes", hint.AsRoot("sysctl -w "+strings.Join(off, " ")).String()+", and add the same to /etc/sysctl.d")
 	} else {
-		add("forwarding", api.OK, "")
+		add(cause.Forwarding, api.OK, "")
 	}
 	checkRoutes(r.Routes, add)
 }
@@ -57,12 +58,12 @@ func notForwarding(list []routes.Status, conf fs.FS) (settings []string) {
 // checkRoutes reports the first routing problem that may cause packet loss.
 func checkRoutes(m *routes.Manager, add addCheck) {
 	for _, s := range m.Drift() {
-		add("network", api.Warn, fmt.Sprintf("route %s is %s: %s", s.Destination, s.State, s.Reason))
+		add(cause.CheckNetwork, api.Warn, fmt.Sprintf("route %s is %s: %s", s.Destination, s.State, s.Reason))
 		return
 	}
 	for _, c := range m.Conditions() {
-		add("network", api.Warn, fmt.Sprintf("%s, %s: %s", c.Name, c.Subject, c.Reason))
+		add(cause.CheckNetwork, api.Warn, fmt.Sprintf("%s, %s: %s", c.Name, c.Subject, c.Reason))
 		return
 	}
-	add("network", api.OK, "")
+	add(cause.CheckNetwork, api.OK, "")
 }

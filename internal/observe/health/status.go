@@ -23,19 +23,6 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// Mode is the check that says how containers are attached.
-const Mode = "mode"
-
-const (
-	// DockerPending is the name of a warning about a missing Docker network. A network from `stellar network create
-	// --docker` must also exist in Docker. The warning appears while dockerd is running but does not have that network
-	// yet. `stellar wait ready` and `stellar status --wait` wait until it disappears.
-	DockerPending = "docker-pending"
-	// RecentJoin is the name of an informational check, whose state is always OK. The check appears while other
-	// warnings may be due to a node that has just joined. `stellar status --wait` waits until the check disappears.
-	RecentJoin = "recent-join"
-)
-
 // fullAt is the fraction of a subnet's addresses that must be in use to trigger a warning.
 const fullAt = 0.9
 
@@ -122,7 +109,7 @@ func (b *Backend) collect(ctx context.Context) api.StatusReport {
 	}
 	r.Checks = append(r.Checks, b.DNS(ctx))
 	if err := p.Networks.DockerPending(ctx); err != nil {
-		add(DockerPending, api.Warn, err.Error())
+		add(cause.CheckDockerPending, api.Warn, err.Error())
 	}
 	r.Checks = append(r.Checks, b.RecentJoin(r.Checks)...)
 	return r
@@ -146,11 +133,11 @@ func (b *Backend) checkContainerd(p *service.Parts, add addCheck) {
 	}
 	switch {
 	case up:
-		add("containerd", api.OK, fmt.Sprintf("connected for %s", since))
+		add(cause.CheckContainerd, api.OK, fmt.Sprintf("connected for %s", since))
 	case err != nil:
-		add("containerd", api.Warn, fmt.Sprintf("disconnected for %s: %v (running containers keep their networks)", since, err))
+		add(cause.CheckContainerd, api.Warn, fmt.Sprintf("disconnected for %s: %v (running containers keep their networks)", since, err))
 	default:
-		add("containerd", api.Warn, "not connected yet: new containers get no network ("+fix+")")
+		add(cause.CheckContainerd, api.Warn, "not connected yet: new containers get no network ("+fix+")")
 	}
 }
 
@@ -189,7 +176,7 @@ func checkAddresses(all []networks.Usage, reclaimable func(network string) int, 
 			state = api.Warn
 		}
 	}
-	add("addresses", state, text)
+	add(cause.CheckAddresses, state, text)
 }
 
 func checkEndpoints(p *service.Parts, add addCheck) {
@@ -200,10 +187,10 @@ func checkEndpoints(p *service.Parts, add addCheck) {
 	text := fmt.Sprintf("%d attached, %d without a task", count[agent.StateAttached]+count[agent.StateProvisional]+count[agent.StateShared], count[agent.StateBound])
 	bad := count[agent.StateRejected] + count[agent.StateRetrying]
 	if bad == 0 {
-		add("endpoints", api.OK, text)
+		add(cause.CheckEndpoints, api.OK, text)
 		return
 	}
-	add("endpoints", api.Warn, fmt.Sprintf("%s, %d rejected, %d retrying (stellar endpoint ls -o wide)", text, count[agent.StateRejected], count[agent.StateRetrying]))
+	add(cause.CheckEndpoints, api.Warn, fmt.Sprintf("%s, %d rejected, %d retrying (stellar endpoint ls -o wide)", text, count[agent.StateRejected], count[agent.StateRetrying]))
 }
 
 func checkNetwork(p *service.Parts, add addCheck) {
@@ -219,7 +206,7 @@ func checkNetwork(p *service.Parts, add addCheck) {
 	case encrypt:
 		add(api.CheckEncryption, api.OK, "always")
 	case problem != "":
-		add("network", api.Warn, problem)
+		add(cause.CheckNetwork, api.Warn, problem)
 		return
 	}
 	checkRoutes(p.Routes, add)
