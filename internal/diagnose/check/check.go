@@ -12,7 +12,6 @@ package check
 
 import (
 	"cmp"
-	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/api"
@@ -114,46 +113,4 @@ func (j *judgement) record(f api.CheckFinding) {
 	if !slices.Contains(j.found, f) {
 		j.found = append(j.found, f)
 	}
-}
-
-// explain takes away what another finding explains.
-func explain(host string, found []api.CheckFinding) []api.CheckFinding {
-	has := func(code, subject string) bool {
-		return slices.ContainsFunc(found, func(f api.CheckFinding) bool {
-			return f.Code == code && (subject == "" || f.Subject == subject)
-		})
-	}
-	// A rule that takes containers' packets from the tunnel takes the monitor's probes, too.
-	diverted := slices.ContainsFunc(found, func(f api.CheckFinding) bool {
-		_, notSubnet := netip.ParsePrefix(f.Subject)
-		return f.Code == cause.RouteRule && notSubnet == nil
-	})
-	return slices.DeleteFunc(slices.Clone(found), func(f api.CheckFinding) bool {
-		sameFix := func(o api.CheckFinding) bool { return o.Code == f.Code && o.Mend == f.Mend }
-		if f.Code == cause.RouteRule && found[slices.IndexFunc(found, sameFix)] != f { // one rule, many routes
-			return true
-		}
-		switch f.Code {
-		case cause.NoLeader: // and to recover would do harm
-			return has(cause.UplinkDown, "") || has(cause.PortFiltered, "") || has(cause.NodeAddress, "")
-		case cause.NodeAddress, cause.AddressDuplicate, cause.Neighbour, cause.NotAdjacent, cause.PeerUnreachable, cause.RouteMissing, cause.RouteForeign, cause.RouteRule, cause.RPFilter, cause.Clock:
-			return has(cause.UplinkDown, "") || f.Code == cause.NotAdjacent && (has(cause.WireGuard, f.Subject) || has(cause.WireGuard, host) || has(cause.NoRelay, f.Subject)) ||
-				f.Code == cause.PeerUnreachable && (has(cause.NotAdjacent, f.Subject) && !has(cause.NoRelay, f.Subject) && !has(cause.WireGuard, "") || has(cause.NodeAddress, ""))
-		case cause.AgentDown:
-			return has(cause.UplinkDown, "") && f.Severity == api.SeverityWarning ||
-				has(cause.AddressDuplicate, f.Subject) || has(cause.Neighbour, f.Subject) || has(cause.NotAdjacent, f.Subject) || has(cause.PeerUnreachable, f.Subject)
-		case cause.DefaultRoute, cause.ContainerRoute, cause.ContainerNeighbour: // the kernel takes the routes of a link that goes down
-			return has(cause.ContainerLinkDown, f.Subject) || has(cause.HostLinkDown, f.Subject) || f.Subject == host && (has(cause.UplinkDown, "") || has(cause.NodeAddress, ""))
-		case cause.HostLinkBridge, cause.HostLinkDown, cause.ContainerLinkDown, cause.FDB, cause.Forwarding, cause.PathMTU:
-			return has(cause.BridgeMissing, "") || has(cause.BridgeDown, "") && f.Code == cause.ContainerLinkDown ||
-				f.Code == cause.ContainerLinkDown && has(cause.HostLinkDown, f.Subject)
-		case cause.UDPFiltered, cause.TunnelKey, cause.NoRelay, cause.WireGuard:
-			return has(cause.UplinkDown, "") || has(cause.NodeAddress, "") || f.Code == cause.UDPFiltered && (has(cause.PeerUnreachable, f.Subject) || diverted)
-		case cause.DNSUpstream, cause.IPv6Peer:
-			return has(cause.UplinkDown, "")
-		case cause.HostRoute:
-			return has(cause.HostLinkDown, f.Subject) || has(cause.GatewayMissing, "")
-		}
-		return false
-	})
 }
