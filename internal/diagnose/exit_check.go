@@ -119,9 +119,8 @@ func (b *Backend) checkPlainNetworks(ctx context.Context, p *parts, r *check.Exi
 		}
 		if onlyElsewhere[name] {
 			f.Mend = fmt.Sprintf("if it belongs to that network: `stellar docker connect --join %s`; otherwise give its project another name", n.Name)
-			r.Namesakes = append(r.Namesakes, f)
-		} else {
-			r.Add(f)
+			f.Severity = cause.Warning // The network may be unrelated to the other nodes' network of that name.
 		}
+		r.Add(f)
 	}
 }

@@ -5,9 +5,21 @@ package cause
 
 import "strings"
 
-// Finding is a cause that another part has found.
+// Severity says how much a finding matters.
+type Severity int
+
+// The severities of findings.
+const (
+	Error   Severity = iota // Traffic fails now, or will fail.
+	Warning                 // Traffic passes, but something is not as it should be.
+	Note                    // The cause may be harmless.
+)
+
+// Finding is the internal form of a problem that a component has found. The zero value means that nothing is wrong.
+// The saved plan of the exits contains findings, so their JSON form must stay readable.
 type Finding struct {
 	Code, Subject, Message, Mend string
+	Severity                     Severity `json:",omitempty"`
 	// NeedsServer is true if Mend changes the cluster's settings, and does not say on which node to type it.
 	NeedsServer bool `json:",omitempty"`
 	// Caveat belongs to Mend.

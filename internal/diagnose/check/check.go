@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/service/apifinding"
 )
 
 // Judge returns the findings, the root causes first. Pure.
@@ -82,29 +83,28 @@ type judgement struct {
 }
 
 func (j *judgement) error(code, subject, message, mend string) {
-	j.add(api.SeverityError, code, subject, message, mend)
+	j.errorFix(code, subject, message, cause.Fix{Text: mend})
 }
 
 func (j *judgement) warn(code, subject, message, mend string) {
-	j.add(api.SeverityWarning, code, subject, message, mend)
+	j.warnFix(code, subject, message, cause.Fix{Text: mend})
 }
 
 // errorFix is like error, for a fix that may have a caveat.
 func (j *judgement) errorFix(code, subject, message string, fix cause.Fix) {
-	j.record(newFinding(api.SeverityError, code, subject, message, fix))
+	j.record(newFinding(cause.Error, code, subject, message, fix))
 }
 
 // warnFix is like warn, for a fix that may have a caveat.
 func (j *judgement) warnFix(code, subject, message string, fix cause.Fix) {
-	j.record(newFinding(api.SeverityWarning, code, subject, message, fix))
+	j.record(newFinding(cause.Warning, code, subject, message, fix))
 }
 
-func (j *judgement) add(severity, code, subject, message, mend string) {
-	j.record(api.CheckFinding{Severity: severity, Code: code, Subject: subject, Message: message, Mend: mend})
-}
+// report adds a finding that is complete.
+func (j *judgement) report(f cause.Finding) { j.record(apifinding.ForReport(f)) }
 
-func newFinding(severity, code, subject, message string, fix cause.Fix) api.CheckFinding {
-	return api.CheckFinding{Severity: severity, Code: code, Subject: subject, Message: message, Mend: fix.Text, Caveat: api.Caveat(fix.Caveat)}
+func newFinding(severity cause.Severity, code, subject, message string, fix cause.Fix) api.CheckFinding {
+	return apifinding.ForReport(cause.Finding{Severity: severity, Code: code, Subject: subject, Message: message}.WithFix(fix))
 }
 
 // record adds a finding, unless it is there already.

@@ -39,7 +39,7 @@ func (j *judgement) clients() {
 		closed, isClosed := f.ClosedToClient(c)
 		reported := slices.ContainsFunc(j.found, func(o api.CheckFinding) bool { return o.Code == closed.Code && o.Subject == closed.Subject })
 		if isClosed && !reported {
-			j.errorFix(closed.Code, closed.Subject, closed.Message, closed.Fix())
+			j.report(closed)
 		}
 		var queries, packets []firewall.Packet
 		if f.DNS.IsValid() {
@@ -70,6 +70,6 @@ func (f Facts) ClosedToClient(c Client) (cause.Finding, bool) {
 	}
 	d := f.closed(handshake, 0, f.TunnelPort)
 	return cause.Finding{
-		Code: cause.UDPFiltered, Subject: d.Where, Mend: d.Mend, Caveat: d.Caveat, Message: fmt.Sprintf("%s drops the handshakes of client %s at %s: %s", d.Where, c.Name, d, d.Rule),
-	}, d.ports != nil
+		Code: cause.UDPFiltered, Subject: d.Where, Message: fmt.Sprintf("%s drops the handshakes of client %s at %s: %s", d.Where, c.Name, d, d.Rule),
+	}.WithFix(d.Fix), d.ports != nil
 }

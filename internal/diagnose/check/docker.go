@@ -7,7 +7,6 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/hint"
@@ -111,12 +110,12 @@ func (j *judgement) unconnectedNetworks() {
 	for _, name := range networks {
 		fix += " " + shellescape.Quote(name)
 	}
-	found := newFinding(api.SeverityWarning, cause.ComposeOverride, affected[0].Who, fmt.Sprintf(format, strings.Join(networks, ", ")), cause.Fix{Text: fix})
+	found := newFinding(cause.Warning, cause.ComposeOverride, affected[0].Who, fmt.Sprintf(format, strings.Join(networks, ", ")), cause.Fix{Text: fix})
 	j.record(affecting(found, "container", names))
 }
 
 func (j *judgement) formerNodes() {
 	for _, f := range j.f.FormerNodes {
-		j.errorFix(f.Code, f.Subject, f.Message, f.Fix())
+		j.report(f)
 	}
 }

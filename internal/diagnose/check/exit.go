@@ -12,7 +12,6 @@ import (
 // ExitReport holds the results of the caller's inspection of the networks' exits.
 type ExitReport struct {
 	Findings  []cause.Finding // blocked traffic, and traffic that bypasses its exit
-	Namesakes []cause.Finding // plain Docker networks that may be unrelated to another node's network with an exit
 	Unchecked []string        // why parts of the inspection were impossible
 }
 
@@ -51,16 +50,13 @@ func (j *judgement) exits() {
 	r := j.f.ExitReport
 	for _, f := range r.Findings {
 		if f.Code != cause.ExitSilent {
-			j.errorFix(f.Code, f.Subject, f.Message, f.Fix())
+			j.report(f)
 		}
 	}
 	for _, f := range r.Findings {
 		if f.Code == cause.ExitSilent && !j.explainsSilence(f.Subject) {
-			j.errorFix(f.Code, f.Subject, f.Message, f.Fix())
+			j.report(f)
 		}
-	}
-	for _, f := range r.Namesakes {
-		j.warnFix(f.Code, f.Subject, f.Message, f.Fix())
 	}
 	for _, reason := range r.Unchecked {
 		j.warn(cause.NotProbed, j.f.Node, "cannot probe the exit: "+reason, cause.FixNotProbed(j.f.Node))

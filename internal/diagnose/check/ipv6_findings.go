@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/service/apifinding"
 )
 
 // ipv6 reports IPv6 problems if the cluster has IPv6 on. It runs after the IPv4 checks, and omits the problems that
@@ -26,8 +27,9 @@ func (j *judgement) ipv6() {
 	}
 	for _, c := range v.Lacking {
 		if !j.hasError(c.Who) {
-			f := LacksIPv6(c)
-			j.record(api.CheckFinding{Severity: api.SeverityWarning, Code: f.Code, Subject: f.Subject, Origin: c.Reason, Message: f.Message, Mend: f.Mend})
+			found := apifinding.ForReport(LacksIPv6(c))
+			found.Origin = c.Reason
+			j.record(found)
 		}
 	}
 	for _, p := range v.only() {
@@ -59,7 +61,7 @@ func (j *judgement) hasError(subject string) bool {
 func LacksIPv6(c NoIPv6) cause.Finding {
 	return cause.Finding{
 		Code: cause.IPv6Container, Subject: c.Who, Message: fmt.Sprintf("container %s has no IPv6 address: %s", cmp.Or(c.Name, c.Who), c.Reason),
-		Mend: cmp.Or(c.Fix, cause.FixEndpoint(c.Who)),
+		Mend: cmp.Or(c.Fix, cause.FixEndpoint(c.Who)), Severity: cause.Warning,
 	}
 }
 
@@ -123,7 +125,7 @@ func (j *judgement) peers6() {
 			handshake := f.toAgent(f.callFrom(from), "udp", p.ClosedPort)
 			if d, dropped := f.dropsInput(handshake); dropped {
 				p.Problem.Message = fmt.Sprintf("no IPv6 path to node %s: IPv6 needs the WireGuard tunnel, and %s drops its port %d/udp: %s", p.Name, d.Where, p.ClosedPort, d.Rule)
-				p.Problem = p.Problem.WithFix(d.Fix())
+				p.Problem = p.Problem.WithFix(d.Fix)
 			}
 		}
 		j.warnFix(p.Problem.Code, p.Name, p.Problem.Message, p.Problem.Fix())
@@ -207,7 +209,7 @@ func (j *judgement) egress6(g guest6, uplink string) {
 			all.Protocol, all.Port = "", 0
 			for _, wider := range j.f.Filters.Judge(hook, all) {
 				if wider.Where == d.Where && wider.Rule == d.Rule {
-					j.warnFix(cause.ForwardDrop, d.Where, fmt.Sprintf("%s drops containers' IPv6 connections to the outside: %s", d.Where, d.Rule), wider.Fix())
+					j.warnFix(cause.ForwardDrop, d.Where, fmt.Sprintf("%s drops containers' IPv6 connections to the outside: %s", d.Where, d.Rule), wider.Fix)
 				}
 			}
 		}

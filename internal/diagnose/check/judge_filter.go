@@ -210,7 +210,7 @@ func (j *judgement) neighbours(from, to guest) {
 // meets reports what takes the packet away with certainty.
 func (j *judgement) meets(m meeting, p firewall.Packet) {
 	if d, _, ok := j.drops(m, p); ok {
-		j.errorFix(m.code, d.Where, fmt.Sprintf("%s drops packets from %s to %s: %s", d.Where, p.Src, p.Dst, d.Rule), d.Fix())
+		j.errorFix(m.code, d.Where, fmt.Sprintf("%s drops packets from %s to %s: %s", d.Where, p.Src, p.Dst, d.Rule), d.Fix)
 	}
 }
 

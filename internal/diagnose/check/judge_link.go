@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/nlx"
@@ -111,7 +110,7 @@ func (j *judgement) uplinkMTU() {
 	}
 	if len(names) > 0 {
 		message := fmt.Sprintf("the MTU of %s is %d, but containers have %d: large incoming packets are lost", uplink.Name, uplink.MTU, largest)
-		found := newFinding(api.SeverityError, cause.PathMTU, uplink.Name, message, cause.FixUplinkMTU(uplink.Name, largest))
+		found := newFinding(cause.Error, cause.PathMTU, uplink.Name, message, cause.FixUplinkMTU(uplink.Name, largest))
 		j.record(affecting(found, "container", names))
 	}
 }
@@ -128,6 +127,6 @@ func (j *judgement) forwarding() {
 		j.error(cause.Forwarding, off[0], "IP forwarding is off on "+off[0], j.f.repair(fixes[0]))
 	} else if len(off) > 1 {
 		fix := cause.Fix{Text: j.f.repair(strings.Join(fixes, " && "))}
-		j.record(affecting(newFinding(api.SeverityError, cause.Forwarding, off[0], "IP forwarding is off", fix), "interface", off))
+		j.record(affecting(newFinding(cause.Error, cause.Forwarding, off[0], "IP forwarding is off", fix), "interface", off))
 	}
 }

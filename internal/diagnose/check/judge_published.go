@@ -103,11 +103,11 @@ func (j *judgement) portDropped(p Published, packet firewall.Packet, family stri
 	packet.HostPorts = firewall.PortRange{First: p.HostPort, Last: p.HostPort + uint16(p.Count) - 1}
 	for _, d := range j.f.Filters.Judge(firewall.Hook{Family: "ip", Name: "forward"}, packet) {
 		told := slices.ContainsFunc(j.found, func(f api.CheckFinding) bool {
-			return f.Subject == d.Where && (f.Code != cause.PortDropped || f.Mend == d.Mend)
+			return f.Subject == d.Where && (f.Code != cause.PortDropped || f.Mend == d.Fix.Text)
 		})
 		if d.Certain && !told {
 			message := fmt.Sprintf("%s drops %sconnections to the published port %s of container %s: %s", d.Where, family, p.Range, p.container(), d.Rule)
-			j.warnFix(cause.PortDropped, d.Where, message, d.Fix())
+			j.warnFix(cause.PortDropped, d.Where, message, d.Fix)
 		}
 	}
 }

@@ -46,6 +46,6 @@ func (j *judgement) ambiguousRecords() {
 		if more := len(all) - maxNameConflicts; more > 0 && i == maxNameConflicts-1 {
 			f.Message += fmt.Sprintf(" (%d more records are not shown)", more)
 		}
-		j.warnFix(f.Code, f.Subject, f.Message, f.Fix())
+		j.report(f)
 	}
 }

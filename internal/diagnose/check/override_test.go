@@ -13,7 +13,7 @@ func TestAmbiguousRecords(t *testing.T) {
 	t.Parallel()
 	f := healthy()
 	for i := range maxNameConflicts + 2 {
-		f.RecordWarnings = append(f.RecordWarnings, cause.Finding{Code: cause.NameShared, Subject: fmt.Sprintf("app%02d", i), Message: "ambiguous", Mend: "rename it"})
+		f.RecordWarnings = append(f.RecordWarnings, cause.Finding{Severity: cause.Warning, Code: cause.NameShared, Subject: fmt.Sprintf("app%02d", i), Message: "ambiguous", Mend: "rename it"})
 	}
 	found := Judge(f)
 	if len(found) != maxNameConflicts {

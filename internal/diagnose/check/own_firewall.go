@@ -40,7 +40,7 @@ func (f Facts) blockedBy(call firewall.Packet) blockedCalls {
 	}
 	// An exception to a ban helps only the present address. The next one needs the port to be open.
 	if all := f.closed(f.callFrom(netip.Addr{}), f.Address.Port(), f.TunnelPort); all.ports != nil {
-		b.Finding = b.followedBy(all.Finding)
+		b.Fix = b.Fix.Then(all.Fix)
 	}
 	return b
 }
@@ -96,7 +96,7 @@ func (j *judgement) ports() {
 	}
 	for _, b := range rules {
 		found := b.finding()
-		j.errorFix(found.Code, found.Subject, found.Message, found.Fix())
+		j.report(found)
 	}
 }
 
@@ -124,7 +124,7 @@ func (b blockedCalls) finding() cause.Finding {
 			names = append(names, fmt.Sprintf("node %s (%s)", p.Name, p.source()))
 		}
 	}
-	found := cause.Finding{Code: cause.PortFiltered, Subject: b.Where}.WithFix(b.Fix())
+	found := cause.Finding{Code: cause.PortFiltered, Subject: b.Where}.WithFix(b.Fix)
 	if !b.tcp {
 		found.Code = cause.UDPFiltered
 	}
@@ -139,7 +139,7 @@ func (b blockedCalls) finding() cause.Finding {
 // ruleBlockingAgent returns the rule that keeps this node from reaching the peer's agent.
 func (f Facts) ruleBlockingAgent(p Peer) (cause.Finding, bool) {
 	d, blocked := f.ruleBlockingCall(p.Address, "tcp", 0)
-	fix := d.Fix()
+	fix := d.Fix
 	if tunnel, ok := f.ruleBlockingTunnel(p); ok && tunnel.Subject == d.Where {
 		fix = fix.Then(tunnel.Fix())
 	}
@@ -155,7 +155,7 @@ func (f Facts) ruleBlockingTunnel(p Peer) (cause.Finding, bool) {
 	to := netip.AddrPortFrom(p.Address.Addr(), p.TunnelPort)
 	d, blocked := f.ruleBlockingCall(to, "udp", f.TunnelPort)
 	message := fmt.Sprintf("%s cuts this node off from node %s at %s (udp): %s", d.Where, p.Name, to, d.Rule)
-	return cause.Finding{Code: cause.UDPFiltered, Subject: d.Where, Message: message}.WithFix(d.Fix()), blocked
+	return cause.Finding{Code: cause.UDPFiltered, Subject: d.Where, Message: message}.WithFix(d.Fix), blocked
 }
 
 // beyondOwnFirewall completes the finding about a silent tunnel to a peer, for which this host's firewall has no rule.

@@ -11,7 +11,7 @@ import (
 
 // closedPorts are the ports of this node that its firewall drops.
 type closedPorts struct {
-	firewall.Finding          // the rule that drops the first port; its Mend opens all the ports
+	firewall.Finding          // the rule that drops the first port; its Fix opens all the ports
 	ports            []string // for example "9640/tcp"
 	// tcp is true if the agent's port is closed, and udp if the tunnel's port is.
 	tcp, udp bool
@@ -32,19 +32,12 @@ func (f Facts) closed(packet firewall.Packet, tcpPort, udpPort uint16) (out clos
 		case out.ports == nil:
 			out.Finding = d
 		default:
-			out.Finding = out.followedBy(d)
+			out.Fix = out.Fix.Then(d.Fix)
 		}
 		out.tcp, out.udp = out.tcp || p.Protocol == "tcp", out.udp || p.Protocol == "udp"
 		out.ports = append(out.ports, fmt.Sprintf("%d/%s", p.Port, p.Protocol))
 	}
 	return out
-}
-
-// followedBy returns the finding with the fix of another finding appended to its own.
-func (c closedPorts) followedBy(next firewall.Finding) firewall.Finding {
-	fix := c.Fix().Then(next.Fix())
-	c.Mend, c.Caveat = fix.Text, fix.Caveat
-	return c.Finding
 }
 
 // toAgent completes the template of a packet to the agent's port or the tunnel's port. The fix for such a packet admits every
@@ -97,7 +90,7 @@ func (f Facts) ClosedToNewNodes() (api.CheckFinding, bool) {
 	}
 	d := f.closed(f.fromStranger(), f.Address.Port(), f.TunnelPort)
 	return api.CheckFinding{
-		Node: f.Node, Code: cause.PortFiltered, Severity: api.SeverityWarning, Subject: d.Where, Mend: d.Mend, Caveat: api.Caveat(d.Caveat),
+		Node: f.Node, Code: cause.PortFiltered, Severity: api.SeverityWarning, Subject: d.Where, Mend: d.Fix.Text, Caveat: api.Caveat(d.Fix.Caveat),
 		Message: fmt.Sprintf("the firewall of node %s closes %s for new nodes (%s: %s)", f.Node, d, d.Where, d.Rule),
 	}, d.ports != nil
 }

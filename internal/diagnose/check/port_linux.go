@@ -51,7 +51,7 @@ func ClosedPort(ctx context.Context, from netip.Addr, at netip.AddrPort, tunnelP
 		return "", "", nil
 	}
 	d := f.closed(call, at.Port(), tunnelPort)
-	return fmt.Sprintf("%s: %s", d.Where, d.Rule), d.Fix().String(), nil
+	return fmt.Sprintf("%s: %s", d.Where, d.Rule), d.Fix.String(), nil
 }
 
 const (

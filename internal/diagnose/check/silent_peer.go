@@ -33,7 +33,7 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 	rule, blocked := j.f.ruleBlockingAgent(p)
 	switch {
 	case blocked:
-		j.errorFix(rule.Code, rule.Subject, rule.Message, rule.Fix())
+		j.report(rule)
 	case p.BehindNAT && j.f.blockedCallsOf(p).tcp:
 		// This host's firewall keeps the peer from connecting, and the ports check names the rule.
 	case serverDown, relayDown:
@@ -140,7 +140,7 @@ func (j *judgement) tunnels() {
 		if t.Code == cause.UDPFiltered {
 			j.silentTunnel(t)
 		} else {
-			j.errorFix(t.Code, t.Subject, t.Message, t.Fix())
+			j.report(t)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func (j *judgement) silentTunnel(t cause.Finding) {
 			return
 		}
 		if rule, blocked := j.f.ruleBlockingTunnel(p); blocked {
-			j.errorFix(rule.Code, rule.Subject, rule.Message, rule.Fix())
+			j.report(rule)
 			return
 		}
 		t = j.f.beyondOwnFirewall(t, p)
@@ -163,7 +163,7 @@ func (j *judgement) silentTunnel(t cause.Finding) {
 	if j.f.leaderless() {
 		t.Message += "; if that node has rebooted, its tunnels return with the leader"
 	}
-	j.errorFix(t.Code, t.Subject, t.Message, t.Fix())
+	j.report(t)
 }
 
 func (f Facts) leaderless() bool {

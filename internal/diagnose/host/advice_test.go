@@ -178,8 +178,8 @@ func TestAdvice(t *testing.T) {
 				if f == nil {
 					t.Fatalf("%s: no finding", step.opens)
 				}
-				t.Log(f.Mend)
-				s.host.Run(t, "sh", "-ec", f.Mend)
+				t.Log(f.Fix.Text)
+				s.host.Run(t, "sh", "-ec", f.Fix.Text)
 				open = append(open, step.opens...)
 				s.expect(func(name string) bool { return slices.Contains(open, name) })
 				if f := s.drop(step.hook, step.packet); f != nil {
@@ -200,7 +200,7 @@ func TestAdviceKeepsRules(t *testing.T) {
 	if f == nil {
 		t.Fatal("no finding")
 	}
-	s.host.Run(t, "sh", "-ec", f.Mend)
+	s.host.Run(t, "sh", "-ec", f.Fix.Text)
 	if err := errors.Join(s.try(flows[0], false), s.try(flows[1], true)); err != nil {
 		t.Error(err)
 	}

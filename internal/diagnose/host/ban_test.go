@@ -96,12 +96,12 @@ func TestBans(t *testing.T) {
 			if err := s.try(agent, false); err != nil {
 				t.Error(err)
 			}
-			s.host.Run(t, "sh", "-ec", f.Mend)
+			s.host.Run(t, "sh", "-ec", f.Fix.Text)
 			if err := s.try(agent, true); err != nil {
-				t.Errorf("after %s: %v", f.Mend, err)
+				t.Errorf("after %s: %v", f.Fix.Text, err)
 			}
 			if err := s.try(web, false); err != nil {
-				t.Errorf("after %s: %v", f.Mend, err)
+				t.Errorf("after %s: %v", f.Fix.Text, err)
 			}
 			if f := s.callDrop(netip.MustParseAddr(banned)); f != nil {
 				t.Errorf("still found: %+v", f)

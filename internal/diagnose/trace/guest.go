@@ -223,10 +223,10 @@ func (p *path) judgeHooks(rules firewall.Ruleset, dev string, pkt firewall.Packe
 		}
 		for _, f := range rules.Judge(h, at) {
 			if f.Certain {
-				return brokenFix(code, f.Fix(), "%s: %s", f.Where, f.Rule)
+				return brokenFix(code, f.Fix, "%s: %s", f.Where, f.Rule)
 			}
 			if out.state == api.TraceOK {
-				out = doubtFix(code, f.Fix(), "may drop some packets: %s: %s", f.Where, f.Rule)
+				out = doubtFix(code, f.Fix, "may drop some packets: %s: %s", f.Where, f.Rule)
 			}
 		}
 	}

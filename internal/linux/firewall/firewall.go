@@ -87,15 +87,11 @@ type Finding struct {
 	Verdict string // drop or reject
 	Where   string // "nftables chain inet filter forward", with the program that manages it
 	Rule    string // as its program lists it
-	// Mend is a command that lets the packet pass, and as few others as possible.
-	Mend   string
-	Caveat cause.Caveat // of Mend
+	// Fix is a command that lets the packet pass, and as few others as possible.
+	Fix cause.Fix
 	// IsBan means that the rule singles out the packet's source, as a deny rule or a ban program does.
 	IsBan bool
 }
-
-// Fix returns the finding's Mend and Caveat.
-func (f Finding) Fix() cause.Fix { return cause.Fix{Text: f.Mend, Caveat: f.Caveat} }
 
 // Ruleset is all that filters packets in one namespace.
 type Ruleset struct {

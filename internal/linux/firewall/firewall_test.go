@@ -162,8 +162,8 @@ func TestPriority(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Finding{{Certain: true, Verdict: "drop", Where: "nftables chain ip late f", Rule: "policy drop",
-		Mend: `nft 'add rule ip late f iifname "stellar0" oifname "eth0" ip saddr 172.16.0.2 ip daddr 172.16.4.2 accept; ` +
-			`add rule ip late f iifname "eth0" oifname "stellar0" ip saddr 172.16.4.2 ip daddr 172.16.0.2 ct state established,related accept'`}}
+		Fix: cause.Fix{Text: `nft 'add rule ip late f iifname "stellar0" oifname "eth0" ip saddr 172.16.0.2 ip daddr 172.16.4.2 accept; ` +
+			`add rule ip late f iifname "eth0" oifname "stellar0" ip saddr 172.16.4.2 ip daddr 172.16.0.2 ct state established,related accept'`}}}
 	if diff := cmp.Diff(want, rs.Judge(forward, out), cmpopts.IgnoreTypes(cause.Caveat{})); diff != "" {
 		t.Error(diff)
 	}
@@ -250,14 +250,14 @@ func TestIptables(t *testing.T) {
 	}{
 		{"ours let through, a port rejected", docker, out, []Finding{
 			{Certain: false, Verdict: "reject", Where: "iptables-nft chain DOCKER-USER", Rule: "-p tcp -m tcp --dport 25 -j REJECT --reject-with icmp-port-unreachable",
-				Mend: accepts("-I DOCKER-USER 2", out)}}},
+				Fix: cause.Fix{Text: accepts("-I DOCKER-USER 2", out)}}}},
 		{"the user's own rule comes first", docker, through, []Finding{
 			{Certain: true, Verdict: "drop", Where: "iptables-nft chain DOCKER-USER", Rule: `-i eth1 -m comment --comment "the user's own" -j DROP`,
-				Mend: accepts("-I DOCKER-USER 1", through)}}},
+				Fix: cause.Fix{Text: accepts("-I DOCKER-USER 1", through)}}}},
 		{"policy", strings.Replace(docker, "-A DOCKER-USER -p tcp -m tcp --dport 25 -j REJECT --reject-with icmp-port-unreachable\n", "", 1), elsewhere, []Finding{
-			{Certain: true, Verdict: "drop", Where: "iptables-nft chain FORWARD", Rule: "policy drop", Mend: accepts("-A FORWARD", elsewhere)}}},
+			{Certain: true, Verdict: "drop", Where: "iptables-nft chain FORWARD", Rule: "policy drop", Fix: cause.Fix{Text: accepts("-A FORWARD", elsewhere)}}}},
 		{"a set", "*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -m set --match-set bad src -j DROP\nCOMMIT\n", out, []Finding{
-			{Certain: false, Verdict: "drop", Where: "iptables-nft chain FORWARD", Rule: "-m set --match-set bad src -j DROP", Mend: accepts("-I FORWARD 1", out), IsBan: true}}},
+			{Certain: false, Verdict: "drop", Where: "iptables-nft chain FORWARD", Rule: "-m set --match-set bad src -j DROP", Fix: cause.Fix{Text: accepts("-I FORWARD 1", out)}, IsBan: true}}},
 		{"interfaces by their beginning", "*raw\n:PREROUTING ACCEPT [0:0]\nCOMMIT\n*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i stell+ -g G\n:G - [0:0]\n-A G -j LOG\nCOMMIT\n", out, nil},
 	}
 	for _, tt := range tests {
@@ -373,7 +373,7 @@ func TestManagers(t *testing.T) {
 		got := ""
 		for _, f := range tt.rs.Judge(tt.hook, tt.p) {
 			if f.Certain {
-				got = f.Mend
+				got = f.Fix.Text
 			}
 		}
 		if got != tt.want {

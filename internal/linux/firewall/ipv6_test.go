@@ -17,7 +17,7 @@ var (
 func fixOf(rs Ruleset, p Packet) string {
 	for _, f := range rs.Judge(forward, p) {
 		if f.Certain {
-			return f.Mend
+			return f.Fix.Text
 		}
 	}
 	return ""

@@ -30,7 +30,7 @@ func TestForwardedPortRules(t *testing.T) {
 		var fix string
 		for _, f := range ParseIptables("iptables-nft", chains+tt.rules+"\nCOMMIT\n").Judge(forward, packet) {
 			if f.Certain {
-				fix = f.Mend
+				fix = f.Fix.Text
 			}
 		}
 		if fix != tt.fix {

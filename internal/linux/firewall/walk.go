@@ -175,7 +175,7 @@ func (w *walk) report(c *Chain, i int, verdict string, how reach) {
 	}
 	d := w.dropRule(c, i)
 	fix := w.rules.fix(w.hook, d)
-	f := Finding{Certain: how >= rest, Verdict: verdict, Where: c.where(), Rule: "policy drop", Mend: fix.Text, Caveat: fix.Caveat, IsBan: d.isBan()}
+	f := Finding{Certain: how >= rest, Verdict: verdict, Where: c.where(), Rule: "policy drop", Fix: fix, IsBan: d.isBan()}
 	if f.Certain {
 		w.drops = append(w.drops, d)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/traefik"
@@ -36,7 +37,7 @@ type listInput struct {
 // listing is the container list of one socket.
 type listing struct {
 	containers   []*dockerapi.Container
-	findings     []traefik.Finding
+	findings     []cause.Finding
 	dependents   []*traefik.Dependents
 	reservations []reservation // the existing containers that are to keep their names after a removal
 }

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/service/proxies"
@@ -165,7 +166,7 @@ func (k *Keeper) inspectReaders(n networkOutcome) (readers []proxies.Proxy) {
 }
 
 // dependencyFindings examines the files of each given Traefik, and compares them with the routers' dependencies.
-func (n networkOutcome) dependencyFindings(readers []proxies.Proxy) (findings []traefik.Finding) {
+func (n networkOutcome) dependencyFindings(readers []proxies.Proxy) (findings []cause.Finding) {
 	for _, p := range readers {
 		findings = append(findings, p.Traefik.Examine(n.dependents)...)
 	}
@@ -174,7 +175,7 @@ func (n networkOutcome) dependencyFindings(readers []proxies.Proxy) (findings []
 
 // expectedDependencyFindings is dependencyFindings for a user who is about to point a Traefik at the socket. While the
 // socket has no reader, it examines each Traefik that still reads this node's dockerd.
-func (k *Keeper) expectedDependencyFindings(n networkOutcome) []traefik.Finding {
+func (k *Keeper) expectedDependencyFindings(n networkOutcome) []cause.Finding {
 	if readers := k.inspectReaders(n); len(n.dependents) == 0 || len(readers) > 0 {
 		return n.dependencyFindings(readers)
 	}

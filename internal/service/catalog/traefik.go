@@ -8,6 +8,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/service/apifinding"
 	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/ipam"
@@ -17,7 +18,7 @@ import (
 const shortIDLength = 12
 
 // separate keeps the machines' Traefik definitions apart. It stores the results in the entries.
-func (in listInput) separate(all []nodeEntry) ([]traefik.Finding, []*traefik.Dependents) {
+func (in listInput) separate(all []nodeEntry) ([]cause.Finding, []*traefik.Dependents) {
 	n := traefik.Network{Self: in.self, Connected: in.isConnected, Splits: in.network.Splits, Readers: settingsOf(in.readers)}
 	positions := make([]int, len(all)) // the index in n.Containers of each entry
 	for _, m := range in.network.Members {
@@ -80,18 +81,11 @@ func (m member) leftOutDependencies(reports map[ipam.NodeID]*report) (list []tra
 	return list
 }
 
-// traefikChecks converts findings to checks. In the node's status they are at most warnings, because the node itself is
-// healthy. The command `stellar check` raises cause.MiddlewareMissing to an error.
-func traefikChecks(findings []traefik.Finding) (checks []api.Check) {
+// traefikChecks converts findings to sorted status checks. It replaces semicolons for the same reason as problem does.
+func traefikChecks(findings []cause.Finding) (checks []api.Check) {
 	for _, f := range findings {
-		check := problem(strings.ReplaceAll(f.Fix, ";", ","), "%s", f.Problem)
-		switch f.Severity {
-		case traefik.Refusal:
-			check.Name = cause.MiddlewareMissing
-		case traefik.Note:
-			check.State = api.OK
-		}
-		checks = append(checks, check)
+		f.Message, f.Mend = strings.ReplaceAll(f.Message, ";", ","), strings.ReplaceAll(f.Mend, ";", ",")
+		checks = append(checks, apifinding.ForStatus(f))
 	}
 	slices.SortFunc(checks, func(a, b api.Check) int { return cmp.Compare(a.Reason, b.Reason) })
 	return slices.Compact(checks)

@@ -100,8 +100,8 @@ func (f facts) judgeDevice() cause.Finding {
 }
 
 func (f facts) dropped(code string) cause.Finding {
-	found := f.finding(code, f.drop.Mend, "the firewall of node %s closes port %s: %s: %s", f.node, f.ports, f.drop.Where, f.drop.Rule)
-	found.Caveat = f.drop.Caveat
+	found := f.finding(code, f.drop.Fix.Text, "the firewall of node %s closes port %s: %s: %s", f.node, f.ports, f.drop.Where, f.drop.Rule)
+	found.Caveat = f.drop.Fix.Caveat
 	return found
 }
 

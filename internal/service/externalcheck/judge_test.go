@@ -44,7 +44,7 @@ func (tt judgeCase) run(t *testing.T, device, destination netip.Addr) {
 	}
 }
 
-var ufwDrop = &firewall.Finding{Certain: true, Where: "chain INPUT", Rule: "policy DROP", Mend: "ufw allow …"}
+var ufwDrop = &firewall.Finding{Certain: true, Where: "chain INPUT", Rule: "policy DROP", Fix: cause.Fix{Text: "ufw allow …"}}
 
 func TestProgramOfTheHost(t *testing.T) {
 	t.Parallel()

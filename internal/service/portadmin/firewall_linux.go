@@ -75,8 +75,8 @@ func (in inspection) firewallDrop(d portforward.Destination, label int, client, 
 	}
 	for _, drop := range in.firewall().Judge(firewall.Hook{Family: "ip", Name: "forward"}, packet) {
 		if drop.Certain {
-			found := finding(cause.PortDropped, "on node "+in.node+": "+drop.Mend, "%s on node %s drops the clients' packets: %s", drop.Where, in.node, drop.Rule)
-			found.Subject, found.Caveat = drop.Where, drop.Caveat
+			found := finding(cause.PortDropped, "on node "+in.node+": "+drop.Fix.Text, "%s on node %s drops the clients' packets: %s", drop.Where, in.node, drop.Rule)
+			found.Subject, found.Caveat = drop.Where, drop.Fix.Caveat
 			return found
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
+	"stellar.io/stellar/internal/service/apifinding"
 	"stellar.io/stellar/ipam"
 )
 
@@ -41,7 +42,7 @@ func addWarnings(records []api.Setting, found []cause.Finding) {
 	byKey := map[string]*api.CheckFinding{}
 	for _, f := range slices.Backward(found) {
 		name := strings.TrimSuffix(f.Subject, "."+strings.TrimSuffix(zone.Domain, "."))
-		byKey[api.SettingName+name] = &api.CheckFinding{Severity: api.SeverityWarning, Code: f.Code, Subject: f.Subject, Message: f.Message, Mend: f.Mend}
+		byKey[api.SettingName+name] = new(apifinding.ForReport(f))
 	}
 	for i := range records {
 		records[i].Warning = byKey[records[i].Key]
@@ -62,7 +63,7 @@ func namesakeFinding(r zone.AmbiguousRecord, server string) cause.Finding {
 		containers = append(containers, fmt.Sprintf("%d more", more))
 	}
 	return cause.Finding{
-		Code: cause.NameShared, Subject: r.Name, Mend: strings.Join(fixes, "; or "),
+		Severity: cause.Warning, Code: cause.NameShared, Subject: r.Name, Mend: strings.Join(fixes, "; or "),
 		Message: fmt.Sprintf("the record %s can lead to any of the unrelated containers that are called %s in network %s: %s",
 			r.Name, r.Target, r.Network, strings.Join(containers, ", ")),
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
@@ -134,7 +135,7 @@ func TestNamesakesWithoutUniqueName(t *testing.T) {
 		"type `stellar dns set panel.example.com panel-home.proxy` on node server; or " +
 		"for panel on node nas, repeat its `stellar service add` there with the name panel-nas, and " +
 		"type `stellar dns set panel.example.com panel-nas.proxy` on node server"
-	if got := RecordWarnings(c.state, testNode, nil, "server"); len(got) != 1 || got[0].Mend != want {
+	if got := RecordWarnings(c.state, testNode, nil, "server"); len(got) != 1 || got[0].Mend != want || got[0].Severity != cause.Warning {
 		t.Errorf("got %+v, want the fix %q", got, want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 const (
@@ -93,7 +94,7 @@ func (d owned) hasKnownRule() bool { return !d.usesDefaultRule() || d.container.
 
 // defaultRuleFindings warns if a router depends on a default rule that the socket does not know. Conflicts with such a
 // router stay undetected, and the router's guard has a priority that is too low.
-func (ns *namespace) defaultRuleFindings(routers []servedRouter) []Finding {
+func (ns *namespace) defaultRuleFindings(routers []servedRouter) []cause.Finding {
 	hasRemoteRouter := slices.ContainsFunc(routers, func(r servedRouter) bool { return r.isRemote })
 	i := slices.IndexFunc(routers, func(r servedRouter) bool {
 		return r.container.HasLabels && r.container.isConfigured() && !r.hasKnownRule()
@@ -108,8 +109,8 @@ func (ns *namespace) defaultRuleFindings(routers []servedRouter) []Finding {
 	case ns.reader.DefaultRule == "":
 		reason = "the Traefik instances on this node have different settings for defaultRule"
 	}
-	return []Finding{{
-		Problem: fmt.Sprintf("%s has no rule, and %s, so another router may get its requests", routers[i], reason),
-		Fix:     fmt.Sprintf("give that container the label %.256s.rule, and likewise each other router without a rule", routers[i].name),
-	}}
+	return []cause.Finding{warning(
+		fmt.Sprintf("%s has no rule, and %s, so another router may get its requests", routers[i], reason),
+		fmt.Sprintf("give that container the label %.256s.rule, and likewise each other router without a rule", routers[i].name),
+	)}
 }

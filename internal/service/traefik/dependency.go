@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 const (
@@ -133,12 +135,12 @@ func (i Installation) supplies(d Dependency) (exists, isKnown bool) {
 
 // Examine says whether this Traefik supplies what the routers need. A router of Traefik's own machine causes a finding
 // only if its dependency is missing. A malformed file is always a finding, and stands for all definitions in files.
-func (i Installation) Examine(dependents []*Dependents) (findings []Finding) {
+func (i Installation) Examine(dependents []*Dependents) (findings []cause.Finding) {
 	for _, path := range i.Files.Malformed {
-		findings = append(findings, Finding{
-			Problem: fmt.Sprintf("the file %.200s of this node's Traefik is malformed, so Traefik loads none of the files of its file provider", path),
-			Fix:     "correct the error that Traefik's log names",
-		})
+		findings = append(findings, warning(
+			fmt.Sprintf("the file %.200s of this node's Traefik is malformed, so Traefik loads none of the files of its file provider", path),
+			"correct the error that Traefik's log names",
+		))
 	}
 	for _, d := range dependents {
 		switch exists, isKnown := i.supplies(d.Dependency); {
@@ -146,34 +148,31 @@ func (i Installation) Examine(dependents []*Dependents) (findings []Finding) {
 		case isKnown && !exists:
 			f := d.missing()
 			if i.Static["providers.docker.constraints"] != "" {
-				f.Severity = Note // The constraints may exclude these routers on purpose.
+				f = note(f.Message, f.Mend) // The constraints may exclude these routers on purpose.
 			}
 			findings = append(findings, f)
 		case !d.isRemote:
 		case !isKnown:
-			findings = append(findings, Finding{
-				Problem:  d.usage() + ", and Stellar cannot tell from the configuration whether this node's Traefik has it",
-				Fix:      "look for errors of routers in the log of this node's Traefik",
-				Severity: Note,
-			})
+			findings = append(findings, note(
+				d.usage()+", and Stellar cannot tell from the configuration whether this node's Traefik has it",
+				"look for errors of routers in the log of this node's Traefik",
+			))
 		case i.Files.names[d.definition] == UnwatchedChange:
-			findings = append(findings, Finding{
-				Problem:  d.usage() + ", whose file has changed since this node's Traefik started, and Traefik does not watch that file",
-				Fix:      "restart Traefik",
-				Severity: Note,
-			})
+			findings = append(findings, note(
+				d.usage()+", whose file has changed since this node's Traefik started, and Traefik does not watch that file",
+				"restart Traefik",
+			))
 		case d.plugin == "" && d.mayHaveTraefik:
-			findings = append(findings, Finding{
-				Problem:  d.usage() + ", and this node's Traefik applies its own definition of it",
-				Fix:      "if node " + d.nodeName + " has a Traefik too, compare the two definitions",
-				Severity: Note,
-			})
+			findings = append(findings, note(
+				d.usage()+", and this node's Traefik applies its own definition of it",
+				"if node "+d.nodeName+" has a Traefik too, compare the two definitions",
+			))
 		}
 	}
 	return findings
 }
 
-func (d *Dependents) missing() Finding {
+func (d *Dependents) missing() cause.Finding {
 	effect := "Traefik drops each router that uses it, and other routers may serve the requests without it"
 	if d.areGuarded {
 		effect = "each router that uses it refuses every request"
@@ -185,17 +184,16 @@ func (d *Dependents) missing() Finding {
 	case d.usersFile != "":
 		fix = "mount that file in this node's Traefik, at the path that the middleware's label names"
 	}
-	return Finding{Problem: d.usage() + ", which this node's Traefik lacks, so " + effect, Fix: fix, Severity: Refusal}
+	return refusal(d.usage()+", which this node's Traefik lacks, so "+effect, fix)
 }
 
 // DependencyNotes names the routers that depend on Traefik's own configuration, for a machine that runs no Traefik yet.
-func DependencyNotes(dependents []*Dependents) (notes []Finding) {
+func DependencyNotes(dependents []*Dependents) (notes []cause.Finding) {
 	for _, d := range dependents {
-		notes = append(notes, Finding{
-			Problem:  d.usage() + ", which is not in labels, so a Traefik on another node applies its own definition, or refuses the requests if it has none",
-			Fix:      "give each Traefik that reads a discovery socket the same definition",
-			Severity: Note,
-		})
+		notes = append(notes, note(
+			d.usage()+", which is not in labels, so a Traefik on another node applies its own definition, or refuses the requests if it has none",
+			"give each Traefik that reads a discovery socket the same definition",
+		))
 	}
 	return notes
 }

@@ -5,24 +5,27 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
-// Finding describes a route that does not work as its labels say. Names from labels are shortened, but may hold any
-// character.
-type Finding struct {
-	Problem, Fix string
-	Severity     Severity
+// The findings of this package describe routes that do not work as their labels say. Names from labels are shortened,
+// but may hold any character.
+
+// refusal returns the finding for a router that refuses every request, because its middleware or service is unavailable.
+func refusal(problem, fix string) cause.Finding {
+	return cause.Finding{Severity: cause.Error, Code: cause.MiddlewareMissing, Message: problem, Mend: fix}
 }
 
-// Severity says what a finding means for requests.
-type Severity int
+// warning returns the finding for a route that is not served, or may lack a middleware.
+func warning(problem, fix string) cause.Finding {
+	return cause.Finding{Severity: cause.Warning, Code: cause.Discovery, Message: problem, Mend: fix}
+}
 
-// The severities of findings.
-const (
-	Warning Severity = iota // A route is not served, or may lack a middleware.
-	Refusal                 // A router refuses every request, because its middleware or service is unavailable.
-	Note                    // The cause may be harmless, or is one that also breaks the route under plain Docker.
-)
+// note returns the finding for a cause that may be harmless, or that also breaks the route under plain Docker.
+func note(problem, fix string) cause.Finding {
+	return cause.Finding{Severity: cause.Note, Code: cause.Discovery, Message: problem, Mend: fix}
+}
 
 func onNode(container, node string) string { return fmt.Sprintf("%.128s on node %s", container, node) }
 
@@ -30,7 +33,7 @@ func (c *container) String() string { return onNode(c.Name, c.NodeName) }
 
 // referenceFindings examines the middlewares and the service of each router of a running container. A name that no
 // container defines causes no finding, because the router would also fail with Docker's own socket.
-func (ns *namespace) referenceFindings(routers []servedRouter) (findings []Finding) {
+func (ns *namespace) referenceFindings(routers []servedRouter) (findings []cause.Finding) {
 	for _, r := range routers {
 		if !ns.isActive(r) {
 			continue
@@ -41,12 +44,11 @@ func (ns *namespace) referenceFindings(routers []servedRouter) (findings []Findi
 			}
 		}
 		if ns.isBarredFromService(r.group, "service", r.option("service")) && !ns.reader.HasExited {
-			findings = append(findings, Finding{
-				Problem: r.String() + " leads to an internal service of Traefik, such as the dashboard, " +
+			findings = append(findings, note(
+				r.String()+" leads to an internal service of Traefik, such as the dashboard, "+
 					"and this node's Traefik refuses such a router of another node",
-				Fix:      "to reach that service of this node's Traefik, define a router in the labels of a container on this node",
-				Severity: Note,
-			})
+				"to reach that service of this node's Traefik, define a router in the labels of a container on this node",
+			))
 		}
 	}
 	return findings
@@ -82,7 +84,7 @@ func (ns *namespace) targetsOf(router owned) (targets []target) {
 }
 
 // examine returns a finding if Traefik cannot use the target of one of a router's references.
-func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
+func (ns *namespace) examine(router owned, t target) (f cause.Finding, found bool) {
 	user := router.container
 	subject := fmt.Sprintf("the router %.128s of %s uses the %s %.128s", router.name.Short(), user, strings.TrimSuffix(t.name.kind(), "s"), t.name.Short())
 	// The fix copies the labels. Making the other container visible to Traefik would publish that container too.
@@ -93,39 +95,39 @@ func (ns *namespace) examine(router owned, t target) (f Finding, found bool) {
 	case outside != nil:
 		server := onNode(outside.ContainerName, outside.NodeName)
 		problem := subject + ", whose address names " + server + ". That container is outside the network, so the router refuses every request that this node's Traefik gets"
-		return Finding{Problem: problem, Fix: "if this node's Traefik is to serve the router, add " + server + " to the network", Severity: Note}, true
+		return note(problem, "if this node's Traefik is to serve the router, add "+server+" to the network"), true
 	case ns.usesOtherHost(t.group):
 		effect := "this node's Traefik asks its own host instead"
 		if t.name.kind() == serviceKind {
 			effect = "this node's Traefik cannot serve the router"
 		}
 		problem := fmt.Sprintf("%s, whose address means the host of node %s, so %s", subject, t.group.definitions[0].container.NodeName, effect)
-		return Finding{Problem: problem, Fix: "if this node's Traefik is to reach that host, use the host's own IP address in the label", Severity: Note}, true
+		return note(problem, "if this node's Traefik is to reach that host, use the host's own IP address in the label"), true
 	case t.leftOut != nil:
 		definer := onNode(t.leftOut.ContainerName, t.leftOut.NodeName)
 		problem := subject + " of " + definer + ", which the discovery socket leaves out, so the router refuses every request"
-		return Finding{Problem: problem, Fix: copyFrom(definer), Severity: Refusal}, true
+		return refusal(problem, copyFrom(definer)), true
 	case t.isAmbiguous:
 		problem := subject + ", which " + ns.definersOf(t.name) + " define differently, so the router refuses every request"
 		fix := fmt.Sprintf("rename the intended %.128s to a unique name, and use that name in the labels of %s", t.name.Short(), user)
-		return Finding{Problem: problem, Fix: fix, Severity: Refusal}, true
+		return refusal(problem, fix), true
 	case t.name.kind() == middlewareKind && t.isDownFor(ns.groupOf(router.name, user.Node)):
 		problem := fmt.Sprintf("%s of %s, which is not running or not healthy, so the router refuses every request", subject, t.group.definitions[0].container)
-		return Finding{Problem: problem, Fix: ns.fixForDownMiddleware(t), Severity: Refusal}, true
+		return refusal(problem, ns.fixForDownMiddleware(t)), true
 	case t.group == nil || t.name.kind() != middlewareKind || !user.isEnabled:
-		return Finding{}, false
+		return cause.Finding{}, false
 	}
 	if slices.ContainsFunc(t.group.definitions, func(d owned) bool { return d.container.isConfigured() && d.container.isEnabled }) {
-		return Finding{}, false
+		return cause.Finding{}, false
 	}
 	i := slices.IndexFunc(t.group.definitions, func(d owned) bool { return d.container.isConfigured() })
 	if i < 0 {
-		return Finding{}, false
+		return cause.Finding{}, false
 	}
 	definer := t.group.definitions[i].container.String()
 	problem := subject + " of " + definer + ", which lacks traefik.enable=true and is ignored with exposedbydefault=false, " +
 		"so another router may serve its requests without that middleware"
-	return Finding{Problem: problem, Fix: copyFrom(definer)}, true
+	return warning(problem, copyFrom(definer)), true
 }
 
 // fixForDownMiddleware says how to bring back a middleware whose containers are not ready.
@@ -174,7 +176,7 @@ func (ns *namespace) usesOtherHost(g *group) bool {
 
 // conflictFindings reports the routers of running containers that are not served. It leaves out the containers without
 // labels for Traefik, which most installations do not expose.
-func (ns *namespace) conflictFindings(conflicts []conflict) (findings []Finding) {
+func (ns *namespace) conflictFindings(conflicts []conflict) (findings []cause.Finding) {
 	for _, c := range conflicts {
 		loser, rival := c.lost.container, c.rival.container
 		if loser.State != Running || !loser.HasLabels {
@@ -188,20 +190,20 @@ func (ns *namespace) conflictFindings(conflicts []conflict) (findings []Finding)
 		if c.rival.group.has(ns.Self) {
 			result = "serves only the second"
 		}
-		f := Finding{Problem: fmt.Sprintf("the router %.128s of %s has the same %s as the router %.128s of %s, so this node's discovery socket %s",
-			c.lost.name.Short(), loser, same, c.rival.name.Short(), rival, result)}
+		f := warning(fmt.Sprintf("the router %.128s of %s has the same %s as the router %.128s of %s, so this node's discovery socket %s",
+			c.lost.name.Short(), loser, same, c.rival.name.Short(), rival, result), "")
 		if ns.isHarmless(c) {
-			f.Severity = Note
+			f.Severity = cause.Note
 		}
 		switch rival.State {
 		case Running:
-			f.Fix = "give one of the routers another " + same + ", or give both containers the same label stellar.io/service if they are replicas"
+			f.Mend = "give one of the routers another " + same + ", or give both containers the same label stellar.io/service if they are replicas"
 		case Stopped:
-			f.Fix = fmt.Sprintf("%s is stopped and keeps its route: if you no longer need that container, remove it", rival)
+			f.Mend = fmt.Sprintf("%s is stopped and keeps its route: if you no longer need that container, remove it", rival)
 		case Removed:
-			f.Fix = fmt.Sprintf("wait up to %.0f minutes: %s was removed, and keeps its route for that long in case it is created again", RemovalGrace.Minutes(), rival)
+			f.Mend = fmt.Sprintf("wait up to %.0f minutes: %s was removed, and keeps its route for that long in case it is created again", RemovalGrace.Minutes(), rival)
 		case Unreachable:
-			f.Fix = fmt.Sprintf("node %s is unreachable: if that machine is gone for good, type: stellar node rm %[1]s --force --dead", rival.NodeName)
+			f.Mend = fmt.Sprintf("node %s is unreachable: if that machine is gone for good, type: stellar node rm %[1]s --force --dead", rival.NodeName)
 		}
 		findings = append(findings, f)
 	}
@@ -217,16 +219,15 @@ func (ns *namespace) isHarmless(c conflict) bool {
 
 // ownerlessNotes reports the middlewares whose plain name refuses every request. A router in labels that uses such a
 // name has a finding of its own, but Traefik's static configuration and its files are not visible here.
-func (ns *namespace) ownerlessNotes() (notes []Finding) {
+func (ns *namespace) ownerlessNotes() (notes []cause.Finding) {
 	for _, name := range slices.Sorted(maps.Keys(ns.groups)) {
 		if name.kind() != middlewareKind || ns.ownerOf(name) != nil {
 			continue
 		}
-		notes = append(notes, Finding{
-			Problem:  fmt.Sprintf("%s define the middleware %.128s differently, so %.128[2]s@docker refuses every request on this node's discovery socket", ns.definersOf(name), name.Short()),
-			Fix:      "if Traefik's configuration files on this node use that name, rename the intended middleware and update those files",
-			Severity: Note,
-		})
+		notes = append(notes, note(
+			fmt.Sprintf("%s define the middleware %.128s differently, so %.128[2]s@docker refuses every request on this node's discovery socket", ns.definersOf(name), name.Short()),
+			"if Traefik's configuration files on this node use that name, rename the intended middleware and update those files",
+		))
 	}
 	return notes
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // guardPrefix begins the name of every guard.
@@ -21,7 +23,7 @@ const guardPrefix = "stellar-guard-"
 type guard struct {
 	router   servedRouter
 	options  map[string]string // the guard's labels, by their path
-	findings []Finding
+	findings []cause.Finding
 	isTied   bool // Another router has the guard's priority, and may win.
 }
 
@@ -98,10 +100,10 @@ func (g *guard) moveToDefaultEntryPoints(index hostIndex) bool {
 	})
 	if isNeeded {
 		delete(g.options, "entrypoints")
-		g.findings = append(g.findings, Finding{
-			Problem: r.String() + " names only entry points that this node's Traefik lacks, so the router's requests are refused",
-			Fix:     fmt.Sprintf("add an entry point of this node's Traefik to the label %.256s.entrypoints", r.name),
-		})
+		g.findings = append(g.findings, warning(
+			r.String()+" names only entry points that this node's Traefik lacks, so the router's requests are refused",
+			fmt.Sprintf("add an entry point of this node's Traefik to the label %.256s.entrypoints", r.name),
+		))
 	}
 	return isNeeded
 }
@@ -117,10 +119,10 @@ func (g *guard) adaptSyntax(reader Reader) {
 	default:
 		g.options["rulesyntax"] = syntaxV2
 	}
-	g.findings = append(g.findings, Finding{
-		Problem: fmt.Sprintf("%s has a rule for another version of Traefik than this node's, so %s", r, effect),
-		Fix:     fmt.Sprintf("rewrite the label %.256s.rule in the syntax of Traefik %s", r.name, reader.syntaxOf(r.definition)),
-	})
+	g.findings = append(g.findings, warning(
+		fmt.Sprintf("%s has a rule for another version of Traefik than this node's, so %s", r, effect),
+		fmt.Sprintf("rewrite the label %.256s.rule in the syntax of Traefik %s", r.name, reader.syntaxOf(r.definition)),
+	))
 }
 
 // checkPriority looks for another router with the guard's priority. Traefik chooses between two such routers at random.
@@ -140,12 +142,11 @@ func (g *guard) checkPriority(index hostIndex, routers []servedRouter) {
 	if r.canRaisePriority(routers) {
 		fix = fmt.Sprintf("set the label %.256s.priority=%d on %s, and create that container again", r.name, r.priority()+1, r.container)
 	}
-	g.findings = append(g.findings, Finding{
-		Problem: fmt.Sprintf("%s has a priority directly above the router %.128s of %s, so if Traefik ever rejects the first router, "+
+	g.findings = append(g.findings, note(
+		fmt.Sprintf("%s has a priority directly above the router %.128s of %s, so if Traefik ever rejects the first router, "+
 			"the second router may serve its requests; Stellar needs a free priority between the two to prevent that", r, other.name.Short(), other.container),
-		Fix:      fix,
-		Severity: Note,
-	})
+		fix,
+	))
 }
 
 // canRaisePriority reports whether a router and its guard can both move up by one. No router that may serve the same

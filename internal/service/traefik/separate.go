@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 const (
@@ -35,7 +37,7 @@ type Result struct {
 	// KeepAfterRemoval says for each of Network.Containers whether it has a namesake, or defines a middleware that
 	// another container uses. See RemovalGrace.
 	KeepAfterRemoval []bool
-	Findings         []Finding
+	Findings         []cause.Finding
 	// Dependents lists what the routers need from Traefik's own configuration; see Installation.Examine.
 	Dependents []*Dependents
 }

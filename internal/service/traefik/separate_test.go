@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
@@ -361,22 +362,22 @@ func TestFindings(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
 		containers []Container
-		severities []Severity
+		severities []cause.Severity
 		want       string
 	}{
-		{"one rule", []Container{blog, diary}, []Severity{Warning}, conflict + " give one of the routers another rule"},
-		{"a stopped winner", []Container{inState(Stopped, blog), diary}, []Severity{Warning}, "blog on node a is stopped"},
-		{"a removed winner", []Container{inState(Removed, blog), diary}, []Severity{Warning}, "wait up to 5 minutes"},
+		{"one rule", []Container{blog, diary}, []cause.Severity{cause.Warning}, conflict + " give one of the routers another rule"},
+		{"a stopped winner", []Container{inState(Stopped, blog), diary}, []cause.Severity{cause.Warning}, "blog on node a is stopped"},
+		{"a removed winner", []Container{inState(Removed, blog), diary}, []cause.Severity{cause.Warning}, "wait up to 5 minutes"},
 		{"a stopped loser", []Container{blog, inState(Stopped, diary)}, nil, ""},
-		{"a lost machine", []Container{diary, inState(Unreachable, app("c/r/old", host("old", "secret")))}, []Severity{Warning}, "stellar node rm c --force --dead"},
+		{"a lost machine", []Container{diary, inState(Unreachable, app("c/r/old", host("old", "secret")))}, []cause.Severity{cause.Warning}, "stellar node rm c --force --dead"},
 		{"namesakes without labels", []Container{app("a/p/db"), app("b/p/db")}, nil, ""},
-		{"a login server on the host", []Container{app("b/q/web", uses("web", "sso"), "http.middlewares.sso.forwardauth.address=http://172.17.0.1/secret")}, []Severity{Note}, "this node's Traefik asks its own host"},
+		{"a login server on the host", []Container{app("b/q/web", uses("web", "sso"), "http.middlewares.sso.forwardauth.address=http://172.17.0.1/secret")}, []cause.Severity{cause.Note}, "this node's Traefik asks its own host"},
 		{"two logins", []Container{app("a/p/one", annsLogin), app("b/q/two", bensLogin)}, nil, ""},
-		{"two logins on other machines", []Container{app("b/q/one", annsLogin), app("c/r/two", bensLogin)}, []Severity{Note}, "auth@docker refuses every request"},
+		{"two logins on other machines", []Container{app("b/q/one", annsLogin), app("c/r/two", bensLogin)}, []cause.Severity{cause.Note}, "auth@docker refuses every request"},
 		{
 			"and a router that uses the name in a chain",
 			[]Container{app("a/p/web", uses("web", "all"), "http.middlewares.all.chain.middlewares=all,auth"), app("b/q/one", annsLogin), app("c/r/two", bensLogin)},
-			[]Severity{Refusal, Note}, "the router web of web on node a uses the middleware auth, which one on node b and two on node c define differently",
+			[]cause.Severity{cause.Error, cause.Note}, "the router web of web on node a uses the middleware auth, which one on node b and two on node c define differently",
 		},
 	} {
 		wantFindings(t, tt.name, findingsWith(nil, tt.containers...), tt.want, tt.severities...)
