@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/resolved"
 	"stellar.io/stellar/internal/network/dns/zone"
 )
@@ -32,7 +33,8 @@ func (n *Node) checkHostNames() []api.Check {
 		return nil
 	}
 	if err := p.resolved.Err(); err != nil {
-		return []api.Check{{Name: cause.HostNames, State: api.Warn, Reason: "this host does not resolve container names: " + err.Error()}}
+		check := api.Check{Name: cause.HostNames, State: api.Warn, Reason: "this host does not resolve container names: " + err.Error()}
+		return []api.Check{check.WithFix("if resolvectl status shows no server, set DNS= in /etc/systemd/resolved.conf; then: " + hint.Restart("systemd-resolved").String())}
 	}
 	return nil
 }

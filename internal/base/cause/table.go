@@ -8,7 +8,7 @@ const lastRanked = Quorum
 // cause stands before its consequences. Callers must not change the table.
 var Kinds = []Kind{
 	// The host, and the links of its containers.
-	{Code: Kernel, Traits: Local | BeforeStart},
+	{Code: Kernel, Traits: Local | BeforeStart, Report: AsError},
 	{Code: UplinkDown, Traits: OnPath | Transient},
 	{Code: NodeAddress, Traits: OnPath},
 	{Code: AddressDuplicate, Traits: OnPath},

@@ -3,9 +3,7 @@ package check
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/versions"
@@ -57,6 +55,12 @@ func (j *judgement) machine() {
 		j.warnFix(cause.NeighbourTable, "net.ipv4.neigh.default.gc_thresh3", fmt.Sprintf("the neighbour table is nearly full: %d containers and nodes, and a limit of %d entries", need, m.NeighbourLimit),
 			cause.FixSysctl("net.ipv4.neigh.default.gc_thresh3", 16384))
 	}
+}
+
+// hasBadDisk reports whether the agent cannot write to its data directory, or soon cannot.
+func (m Machine) hasBadDisk() bool {
+	isNearlyFull := m.FreeKnown && m.Free < leastFree
+	return m.ReadOnly || m.NoInodes || isNearlyFull
 }
 
 // disk judges the file system of the data directory.
@@ -115,79 +119,4 @@ func (j *judgement) daemons() {
 		}
 	}
 	j.ptrace()
-}
-
-// agent takes over what the agent says of itself and nothing else here judges.
-func (j *judgement) agent() {
-	if j.f.AgentDown != "" && j.f.Member {
-		j.error(cause.AgentDown, j.f.Node, fmt.Sprintf("the agent of this node does not answer: %s; running containers keep their networks, new ones get none", j.f.AgentDown), cause.FixRestart())
-	}
-	m := j.f.Machine
-	badDisk := m.ReadOnly || m.NoInodes || m.FreeKnown && m.Free < leastFree
-	storeFails := slices.ContainsFunc(j.f.Status, func(c api.Check) bool { return c.Name == cause.CheckStore && c.State == api.Err })
-	for _, c := range j.f.Status {
-		switch {
-		case badDisk && storeFails && (c.Name == cause.CheckStore || c.Name == api.CheckLeader && j.f.Server): // and to recover would do harm
-		case c.Name == api.CheckLeader && j.f.OutOfRaft: // The check "membership" has the cause.
-		case c.Name == cause.Quorum && c.State != api.OK && !j.f.leaderless():
-			problem, fix := partsOf(c)
-			j.warn(c.Name, "raft", problem, fix)
-		case c.Name == api.CheckLeader && c.State != api.OK:
-			j.error(cause.NoLeader, "raft", c.Reason+": the cluster accepts no changes", j.f.leaderMend())
-		case c.Name == cause.CheckAddresses && c.State == api.Err:
-			j.error(cause.SubnetFull, j.f.Subnet.String(), c.Reason, "stellar ipam check finds leaked addresses")
-		case c.Name == api.CheckEncryption: // Facts.Tunnels has each cause
-		case c.Name == api.CheckIPv6: // Facts.IPv6 has each cause
-		case c.Name == api.CheckNetworkFailed:
-			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "the agent retries by itself, and "+hint.AgentLog().String()+" shows what the kernel refuses")
-		case c.Name == cause.NetworkFull:
-			j.warn(c.Name, j.f.Node, c.Reason, "the node takes its subnet as soon as there is room; `stellar network inspect NAME` shows which nodes have none")
-		case c.Name == cause.NetworkOverlap:
-			j.warn(c.Name, j.f.Node, c.Reason, "remove that interface, and the agent adds the network by itself; for Docker's br-ID: docker network rm ID")
-		case c.Name == cause.DockerHealth:
-			j.warn(c.Name, j.f.Node, c.Reason, "name Docker's socket: "+hint.SetConfig("docker.address", "SOCKET").String())
-		case c.Name == cause.DockerNetwork:
-			problem, fix := partsOf(c)
-			j.warn(c.Name, j.f.Node, problem, fix)
-		case c.Name == cause.Discovery && c.State == api.OK: // Facts.DiscoveryAdvice reports it.
-		case c.Name == cause.Discovery:
-			problem, fix := partsOf(c)
-			j.warn(c.Name, j.f.Node, problem, fix)
-		case c.Name == cause.MiddlewareMissing, c.Name == cause.Unencrypted:
-			problem, fix := partsOf(c)
-			j.error(c.Name, j.f.Node, problem, fix)
-		case c.Name == cause.NetworkName:
-			j.warn(c.Name, j.f.Node, c.Reason, "move its containers to a network of another name, then: stellar network rm NAME")
-		case c.Name == cause.Kernel:
-			j.refusedSetup(c)
-		case c.Name == cause.FastPath && j.has([]string{cause.FastPath}, ""): // The probe has found the cause.
-		case c.Name == cause.FastPath && c.State != api.OK:
-			j.warn(c.Name, j.f.Node, c.Reason, "if this lasts, switch the fast path off: "+hint.SetConfig("fast-path", "false").String())
-		case c.Name == cause.HostNames:
-			j.warn(c.Name, j.f.Node, c.Reason, "if resolvectl status shows no server, set DNS= in /etc/systemd/resolved.conf; then: "+hint.Restart("systemd-resolved").String())
-		case c.State == api.Err:
-			problem, fix := partsOf(c)
-			j.error(c.Name, c.Name, problem, fix)
-		}
-	}
-}
-
-// DiscoveryAdvice returns the notes of the node's discovery sockets.
-func (f Facts) DiscoveryAdvice() (advice []string) {
-	for _, c := range f.Status {
-		if c.Name == cause.Discovery && c.State == api.OK {
-			note, fix := c.Parts()
-			if fix != "" {
-				note += "; " + fix
-			}
-			advice = append(advice, note)
-		}
-	}
-	return advice
-}
-
-// partsOf returns the problem and the fix of a failed status check. Without a known fix, it points to the agent's log.
-func partsOf(c api.Check) (problem, fix string) {
-	problem, fix = c.Parts()
-	return problem, cmp.Or(fix, hint.AgentLog().String())
 }

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/feature"
@@ -48,15 +47,6 @@ func (j *judgement) kernelFeatures() {
 		default:
 			j.warn(cause.Kernel, m.Name, m.Error(), remedy)
 		}
-	}
-}
-
-// refusedSetup reports that the kernel has refused the agent's setup of the host. It does nothing if a missing kernel
-// feature is already reported.
-func (j *judgement) refusedSetup(status api.Check) {
-	if !j.has([]string{cause.Kernel}, "") {
-		problem, fix := partsOf(status)
-		j.error(cause.Kernel, j.f.Node, problem, fix)
 	}
 }
 

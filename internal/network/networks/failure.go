@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/ipam"
 )
 
@@ -45,7 +46,8 @@ func (m *Manager) Failure() error {
 // Checks returns the network warnings and errors for `stellar status`.
 func (m *Manager) Checks() (checks []api.Check) {
 	if err := m.Failure(); err != nil {
-		checks = append(checks, api.Check{Name: api.CheckNetworkFailed, State: api.Err, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
+		failed := api.Check{Name: api.CheckNetworkFailed, State: api.Err, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")}
+		checks = append(checks, failed.WithFix("the agent retries by itself, and "+hint.AgentLog().String()+" shows what the kernel refuses"))
 	}
 	checks = slices.Concat(checks, m.checkFull(), m.checkOverlaps(), m.checkDocker())
 	var reserved []string
@@ -55,7 +57,8 @@ func (m *Manager) Checks() (checks []api.Check) {
 		}
 	}
 	if len(reserved) > 0 {
-		checks = append(checks, api.Check{Name: cause.NetworkName, State: api.Warn, Reason: strings.Join(reserved, "; ")})
+		misnamed := api.Check{Name: cause.NetworkName, State: api.Warn, Reason: strings.Join(reserved, "; ")}
+		checks = append(checks, misnamed.WithFix("move its containers to a network of another name, then: stellar network rm NAME"))
 	}
 	var reclaimed []string
 	for _, n := range m.plan.Load().Networks {
@@ -87,5 +90,6 @@ func (m *Manager) checkFull() []api.Check {
 	if len(reasons) == 0 {
 		return nil
 	}
-	return []api.Check{{Name: cause.NetworkFull, State: api.Warn, Reason: strings.Join(reasons, "; ")}}
+	full := api.Check{Name: cause.NetworkFull, State: api.Warn, Reason: strings.Join(reasons, "; ")}
+	return []api.Check{full.WithFix("the node takes its subnet as soon as there is room; `stellar network inspect NAME` shows which nodes have none")}
 }

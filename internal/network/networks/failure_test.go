@@ -63,7 +63,7 @@ func TestExistingReservedName(t *testing.T) {
 	if _, err := m.Bind(t.Context(), holder.BindRequest{Owner: web("x"), Network: "host"}); err != nil {
 		t.Error(err)
 	}
-	if got := m.Checks(); len(got) != 1 || got[0].State != api.Warn || !strings.Contains(got[0].Reason, "network host has a reserved name") {
+	if got := m.Checks(); len(got) != 1 || got[0].State != api.Warn || !strings.Contains(got[0].Problem, "network host has a reserved name") || !strings.Contains(got[0].Fix, "stellar network rm") {
 		t.Errorf("status: %+v", got)
 	}
 }

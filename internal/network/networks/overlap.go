@@ -152,5 +152,6 @@ func (m *Manager) checkOverlaps() []api.Check {
 	if len(reasons) == 0 {
 		return nil
 	}
-	return []api.Check{{Name: cause.NetworkOverlap, State: api.Warn, Reason: strings.Join(reasons, "; ")}}
+	overlap := api.Check{Name: cause.NetworkOverlap, State: api.Warn, Reason: strings.Join(reasons, "; ")}
+	return []api.Check{overlap.WithFix("remove that interface, and the agent adds the network by itself; for Docker's br-ID: docker network rm ID")}
 }

@@ -147,7 +147,7 @@ func TestClaimGrowsNetwork(t *testing.T) {
 		m.Changed()
 		checks := m.Checks()
 		return m.byNetwork("shop") != nil && len(checks) == 1 && strings.HasPrefix(checks[0].Reason, "node a has no subnet in network far: ") &&
-			strings.HasSuffix(checks[0].Reason, "stellar network set far --add-subnet PREFIX")
+			strings.HasSuffix(checks[0].Problem, "stellar network set far --add-subnet PREFIX") && strings.Contains(checks[0].Fix, "as soon as there is room")
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()

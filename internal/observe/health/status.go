@@ -157,12 +157,12 @@ func checkAddresses(all []networks.Usage, reclaimable func(network string) int, 
 	for _, u := range all {
 		provisional += u.Provisional
 	}
-	state, text := api.Warn, describe(all[0])
+	state, text, fix := api.Warn, describe(all[0]), ""
 	switch {
 	case provisional > 0:
 		text += fmt.Sprintf(", %d not replicated yet", provisional)
 	case all[0].Free == 0 && reclaimable(all[0].Network) == 0:
-		state, text = api.Err, text+": new containers are rejected"
+		state, text, fix = api.Err, text+": new containers are rejected", "stellar ipam check finds leaked addresses"
 	case nearlyFull(all[0]):
 		text += ": nearly full (stellar ipam check finds leaked leases)"
 	default:
@@ -176,7 +176,7 @@ func checkAddresses(all []networks.Usage, reclaimable func(network string) int, 
 			state = api.Warn
 		}
 	}
-	add(cause.CheckAddresses, state, text)
+	add(cause.CheckAddresses, state, text, fix)
 }
 
 func checkEndpoints(p *service.Parts, add addCheck) {
@@ -214,13 +214,14 @@ func checkNetwork(p *service.Parts, add addCheck) {
 
 // checkFastPath reports the state of the fast path. It adds no check if the fast path is disabled and removed.
 func checkFastPath(s netsetup.FastPathStatus, add addCheck) {
+	switchOff := "if this lasts, switch the fast path off: " + hint.SetConfig("fast-path", "false").String()
 	switch {
 	case s.Reason != "" && !s.Enabled:
 		add(cause.FastPath, api.Warn, "switched off, but not removed yet: "+s.Reason)
 	case s.Reason != "" && !s.Loaded:
-		add(cause.FastPath, api.Warn, "all traffic takes the ordinary path: "+s.Reason)
+		add(cause.FastPath, api.Warn, "all traffic takes the ordinary path: "+s.Reason, switchOff)
 	case s.Reason != "":
-		add(cause.FastPath, api.Warn, "some traffic takes the ordinary path: "+s.Reason)
+		add(cause.FastPath, api.Warn, "some traffic takes the ordinary path: "+s.Reason, switchOff)
 	case s.Enabled:
 		text := fmt.Sprintf("%s, %s of other nodes, %s", plural.Count(s.Endpoints, "endpoint"), plural.Count(s.Subnets, "subnet"), plural.Count(int(s.Packets), "packet"))
 		if s.Excluded != "" {

@@ -28,9 +28,12 @@ func TestAddressesOfAllNetworks(t *testing.T) {
 		checkAddresses([]networks.Usage{
 			{Network: "default", Subnet: netip.MustParsePrefix("172.16.0.0/22"), Counts: tt.first},
 			{Network: "shop", Subnet: netip.MustParsePrefix("172.20.0.0/29"), Counts: tt.second},
-		}, func(string) int { return 0 }, func(_ string, state api.CheckState, reason string, _ ...string) {
-			got.State, got.Reason = state, reason
+		}, func(string) int { return 0 }, func(_ string, state api.CheckState, reason string, fixes ...string) {
+			got.State, got.Reason, got.Fix = state, reason, strings.Join(fixes, "")
 		})
+		if isFull := tt.state == api.Err; isFull != strings.Contains(got.Fix, "stellar ipam check") {
+			t.Errorf("%+v, %+v: the state %s has the fix %q", tt.first, tt.second, got.State, got.Fix)
+		}
 		if got.State != tt.state || !strings.HasSuffix(got.Reason, tt.ends) {
 			t.Errorf("%+v, %+v: %+v, want %s … %s", tt.first, tt.second, got, tt.state, tt.ends)
 		}

@@ -1,0 +1,76 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
+)
+
+// agent reports an agent that does not answer, and the status checks that are not OK. It must run after the checks of
+// the machine, whose findings explain some status checks.
+func (j *judgement) agent() {
+	if j.f.AgentDown != "" && j.f.Member {
+		j.error(cause.AgentDown, j.f.Node, fmt.Sprintf("the agent of this node does not answer: %s; running containers keep their networks, new ones get none", j.f.AgentDown), cause.FixRestart())
+	}
+	for _, c := range j.f.Status {
+		if c.State != api.OK && !j.explainsStatus(c) {
+			j.statusCheck(c)
+		}
+	}
+}
+
+// explainsStatus reports whether another finding names the cause of a failed status check.
+func (j *judgement) explainsStatus(c api.Check) bool {
+	storeFails := slices.ContainsFunc(j.f.Status, func(c api.Check) bool { return c.Name == cause.CheckStore && c.State == api.Err })
+	diskStopsStore := storeFails && j.f.Machine.hasBadDisk()
+	switch c.Name {
+	case cause.CheckStore:
+		return diskStopsStore
+	case api.CheckLeader: // The fix for a missing leader, a recovery, would do harm in both cases.
+		return (diskStopsStore && j.f.Server) || j.f.OutOfRaft
+	case cause.Kernel, cause.FastPath: // The probe of the kernel's features may have found the cause.
+		return j.has([]string{c.Name}, "")
+	}
+	return false
+}
+
+// statusCheck reports a failed status check as its row in cause.Kinds says. The first three cases are the checks whose
+// findings have another code or subject.
+func (j *judgement) statusCheck(c api.Check) {
+	problem, fix := c.Parts()
+	fix = cmp.Or(fix, hint.AgentLog().String())
+	switch report := cause.KindOf(c.Name).Report; {
+	case c.Name == api.CheckLeader:
+		j.error(cause.NoLeader, "raft", c.Reason+": the cluster accepts no changes", j.f.leaderMend())
+	case c.Name == cause.Quorum && !j.f.leaderless():
+		j.warn(c.Name, "raft", problem, fix)
+	case c.Name == cause.CheckAddresses && c.State == api.Err:
+		j.error(cause.SubnetFull, j.f.Subnet.String(), problem, fix)
+	case c.Name == cause.DockerHealth:
+		j.warn(c.Name, j.f.Node, problem, "name Docker's socket: "+hint.SetConfig("docker.address", "SOCKET").String())
+	case report == cause.AsWarning:
+		j.warn(c.Name, j.f.Node, problem, fix)
+	case report == cause.AsError:
+		j.error(c.Name, j.f.Node, problem, fix)
+	case report == cause.IfError && c.State == api.Err:
+		j.error(c.Name, c.Name, problem, fix)
+	}
+}
+
+// DiscoveryAdvice returns the notes of the node's discovery sockets.
+func (f Facts) DiscoveryAdvice() (advice []string) {
+	for _, c := range f.Status {
+		if c.Name == cause.Discovery && c.State == api.OK {
+			note, fix := c.Parts()
+			if fix != "" {
+				note += "; " + fix
+			}
+			advice = append(advice, note)
+		}
+	}
+	return advice
+}
