@@ -33,13 +33,15 @@ type deliveries struct {
 	net       *netsetup.Network
 	endpoints func() []Endpoint
 	last      portforward.Spec
+	// links holds the result of defaultLink by process ID, so that all ports of a container share one inspection.
+	links map[int]func() (egress.Link, error)
 	// incomplete is set if a container could not be inspected, for example just after the agent has started. The Keeper
 	// then retries the reconciliation.
 	incomplete bool
 }
 
 func newDeliveries(src Sources, last portforward.Spec) *deliveries {
-	return &deliveries{net: src.Net, endpoints: sync.OnceValue(src.Endpoints), last: last}
+	return &deliveries{net: src.Net, endpoints: sync.OnceValue(src.Endpoints), last: last, links: map[int]func() (egress.Link, error){}}
 }
 
 // The method "to" implements Planner.Delivery. It chooses the address and interface on which a local container receives
@@ -98,25 +100,34 @@ func (d *deliveries) inspect(leases []netip.Addr, protocol uint8) (portforward.D
 	if attached[0].WithoutTask {
 		return deliveryBy(attached[0]), nil
 	}
-	namespace, err := d.net.OpenPID(attached[0].PID, time.Time{})
+	pid := attached[0].PID
+	if d.links[pid] == nil {
+		d.links[pid] = sync.OnceValues(func() (egress.Link, error) { return d.defaultLink(pid) })
+	}
+	link, err := d.links[pid]()
 	if err != nil {
 		return portforward.Delivery{}, err
+	}
+	return chooseDelivery(attached, link, protocol), nil
+}
+
+// defaultLink returns the interface that has the default route of a container's process. The result names no bridge if
+// Docker's nftables rules would drop forwarded packets there.
+func (d *deliveries) defaultLink(pid int) (egress.Link, error) {
+	namespace, err := d.net.OpenPID(pid, time.Time{})
+	if err != nil {
+		return egress.Link{}, err
 	}
 	defer namespace.Close()
 	link, err := egress.ContainerLink(namespace.FD())
-	if err != nil {
-		return portforward.Delivery{}, err
+	if err != nil || link.Bridge == "" {
+		return link, err
 	}
-	if link.Bridge != "" {
-		closed, err := egress.DockerUsesNftables()
-		if err != nil {
-			return portforward.Delivery{}, err
-		}
-		if closed {
-			link.Bridge = ""
-		}
+	closed, err := egress.DockerUsesNftables()
+	if closed {
+		link.Bridge = ""
 	}
-	return chooseDelivery(attached, link, protocol), nil
+	return link, err
 }
 
 // chooseDelivery picks the interface on which a container receives forwarded packets. The goal is that replies leave

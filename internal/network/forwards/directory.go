@@ -6,7 +6,8 @@
 //   - Clients connect to one node, called the listener. The listener picks a destination node.
 //   - Every possible destination node picks one of its own containers in advance.
 //
-// So nodes never wait for each other, and replacing a container on the same node needs no Raft leader.
+// So nodes never wait for each other, and replacing a container on the same node needs no Raft leader. No node polls
+// another for its ports: each node plans from the replicated state and from the names that its DNS feeder has.
 package forwards
 
 import (
@@ -112,11 +113,25 @@ func hasName(h zone.Host, f ipam.PortForward) bool {
 	return h.Network == f.Network && h.IsCalled(f.Target)
 }
 
+// hasTargetName reports whether a host has the name of any port's target.
+func (d Directory) hasTargetName(h zone.Host) bool {
+	return slices.ContainsFunc(d.Ports, func(f ipam.PortForward) bool { return hasName(h, f) })
+}
+
+// involves reports whether a node listens at a port, is named by a pin, or has a container with the name of a target. The
+// containers of other nodes cannot give any other node a Route.
+func (d Directory) involves(node ipam.NodeID) bool {
+	name := d.ByID(node).Name
+	namesNode := func(f ipam.PortForward) bool { return f.Node == name || f.Pin.Node == name }
+	runsOnNode := func(h zone.Host) bool { return h.Node == node }
+	return slices.ContainsFunc(d.Ports, namesNode) || slices.ContainsFunc(d.Hosts, runsOnNode)
+}
+
 // SetHosts fills d.Hosts from the given DNS entries. It keeps only the containers that have the name of a port's target.
 func (d *Directory) SetHosts(all []zone.Host) {
 	wanted := map[containerKey]bool{}
 	for _, h := range all {
-		if slices.ContainsFunc(d.Ports, func(f ipam.PortForward) bool { return hasName(h, f) }) {
+		if d.hasTargetName(h) {
 			wanted[keyOf(h)] = true
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/ipam"
 )
@@ -66,18 +65,19 @@ func (p Planner) follow(r Route) ipam.PortTarget {
 
 func (p Planner) isDead(node ipam.NodeID) bool { return p.peer(node).State == monitor.Dead }
 
-// syncPins replicates the updates of this listener's pins until ctx ends.
-func (k *Keeper) syncPins(ctx context.Context, src Sources) {
-	for chans.Wait(ctx, k.pinsDue) {
-		k.mu.Lock()
-		updates := k.updates
-		k.mu.Unlock()
-		if err := replicate(ctx, src, updates); err != nil {
-			k.log.Debug("cannot update the pin of a forwarded port, will retry", "err", err)
-			chans.Sleep(ctx, pinRetryInterval)
-			chans.Notify(k.pinsDue)
-		}
+// syncPins is a loop.Round that replicates the pending updates of this listener's pins. Without one, it sends nothing.
+func (k *Keeper) syncPins(ctx context.Context, src Sources) (next time.Duration, err error) {
+	k.mu.Lock()
+	updates := k.updates
+	k.mu.Unlock()
+	if len(updates) == 0 {
+		return 0, nil
 	}
+	if err := replicate(ctx, src, updates); err != nil {
+		k.log.Debug("cannot update the pin of a forwarded port, will retry", "err", err)
+		return 0, err
+	}
+	return auditInterval, nil // A restore may undo an update before a round has seen it.
 }
 
 // replicate proposes each update. It goes on after a failure, and returns the errors.

@@ -14,6 +14,7 @@ import (
 
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/portforward"
@@ -34,9 +35,13 @@ const (
 	minInterval = 20 * time.Millisecond
 	// retryInterval is the delay before a failed or incomplete reconciliation is retried.
 	retryInterval = 500 * time.Millisecond
-	// auditInterval is how often a round runs without a change notification, as long as forwarded ports exist.
+	// auditInterval is how often a round runs without a change notification, as long as forwarded ports exist. An audit
+	// sends nothing to other nodes. It repairs a lost notification, and finds a container's changed default route.
 	auditInterval = 10 * time.Second
 )
+
+// errUnsettled makes the loop retry a round whose result is failed or provisional.
+var errUnsettled = errors.New("the forwarded ports are not settled")
 
 // Sources holds the dependencies of a Keeper. Only the functions that take a context may block.
 type Sources struct {
@@ -68,15 +73,20 @@ type FetchReports func(context.Context, ipam.NodeID) (map[ipam.ListenPort]Report
 // Keeper keeps the kernel's configuration in sync with the cluster's forwarded ports. Create it with New, apply the
 // Spec that Resumed returns, and then call Run.
 type Keeper struct {
-	self    ipam.NodeID
-	boot    string
-	log     *slog.Logger
-	wake    chan struct{}
-	pinsDue chan struct{}               // wakes syncPins
-	sources atomic.Pointer[Sources]     // nil until Run starts
-	active  atomic.Bool                 // the cluster has forwarded ports
-	file    atomicfile.StateFile[saved] // used only by Run
-	failure string                      // the last error that Run logged
+	self      ipam.NodeID
+	boot      string
+	log       *slog.Logger
+	rounds    *loop.Loop
+	pinRounds *loop.Loop              // runs syncPins
+	sources   atomic.Pointer[Sources] // nil until Run starts
+	active    atomic.Bool             // the cluster has forwarded ports
+	mustPlan  atomic.Bool             // Changed has been called since the last round began
+
+	// Only the rounds access these fields.
+	file    atomicfile.StateFile[saved]
+	failure string // the last error that was logged
+	// uninvolvedUntil is the time of the next audit if the last round has settled and no port involves this node.
+	uninvolvedUntil time.Time
 
 	mu      sync.Mutex // guards the fields below
 	state   saved
@@ -88,8 +98,9 @@ type Keeper struct {
 // New returns the Keeper for node self, and loads the state that a previous agent process saved in file.
 func New(self ipam.NodeID, file, boot string, log *slog.Logger) *Keeper {
 	k := &Keeper{
-		self: self, boot: boot, log: log,
-		wake: make(chan struct{}, 1), pinsDue: make(chan struct{}, 1), done: make(chan struct{}),
+		self: self, boot: boot, log: log, done: make(chan struct{}),
+		rounds:    loop.New(loop.Config{MinPause: minInterval, MinRetry: retryInterval, MaxRetry: retryInterval}),
+		pinRounds: loop.New(loop.Config{MinRetry: pinRetryInterval, MaxRetry: pinRetryInterval}),
 	}
 	stored, err := load(file, self)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -114,18 +125,22 @@ func (k *Keeper) Resumed(tunnelAdmitsOutside bool, exit portforward.Exit) portfo
 
 // Changed schedules a reconciliation round. Call it when the nodes, networks or forwarded ports may have changed. It
 // never blocks.
-func (k *Keeper) Changed() { chans.Notify(k.wake) }
+func (k *Keeper) Changed() {
+	k.mustPlan.Store(true)
+	k.rounds.Wake()
+}
 
 // TargetsChanged schedules a reconciliation round after containers or their machines have changed. It does nothing if
 // the cluster has no forwarded ports.
 func (k *Keeper) TargetsChanged() {
 	if k.active.Load() {
-		k.Changed()
+		k.rounds.Wake()
 	}
 }
 
 // Routes returns a Route for each forwarded port that involves this node, either as the listening node or as a
-// container's host. It also returns the Directory from which the routes were computed.
+// container's host. It also returns the Directory from which the routes were computed. On a node that no port involves, the
+// Directory's Hosts may be as old as auditInterval; call Await first if they matter.
 func (k *Keeper) Routes() ([]Route, Directory) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -154,26 +169,47 @@ func (k *Keeper) Run(ctx context.Context, src Sources) error {
 	k.sources.Store(&src)
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	tasks.Go(func() { k.syncPins(ctx, src) })
-	for ctx.Err() == nil {
-		var again <-chan time.Time
-		if !k.round(ctx, src) {
-			again = time.After(retryInterval)
-		} else if k.active.Load() {
-			again = chans.NextTick(auditInterval)
-		}
-		chans.Sleep(ctx, minInterval)
-		select {
-		case <-ctx.Done():
-		case <-k.wake:
-		case <-again:
-		}
-	}
+	tasks.Go(func() {
+		k.pinRounds.Run(ctx, func(ctx context.Context) (time.Duration, error) { return k.syncPins(ctx, src) })
+	})
+	k.rounds.Run(ctx, func(ctx context.Context) (time.Duration, error) { return k.round(ctx, src) })
 	return nil
 }
 
-// round computes this node's Spec, applies it to the kernel, and saves it. It returns false if a retry is needed.
-func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
+// round is a loop.Round. A node that no port involves skips the reconciliation between two audits, because collecting the
+// cluster's containers for each of their changes would cost every node processor time.
+func (k *Keeper) round(ctx context.Context, src Sources) (next time.Duration, err error) {
+	mustPlan, untilAudit := k.mustPlan.Swap(false), time.Until(k.uninvolvedUntil)
+	if !mustPlan && untilAudit > 0 && !k.runsTarget(src) {
+		return untilAudit, nil
+	}
+	k.uninvolvedUntil = time.Time{}
+	if !k.reconcile(ctx, src) {
+		return 0, errUnsettled
+	}
+	if !k.active.Load() {
+		return 0, nil
+	}
+	next = loop.NextTick(auditInterval)
+	if _, d := k.Routes(); !d.involves(k.self) {
+		k.uninvolvedUntil = time.Now().Add(next)
+	}
+	return next, nil
+}
+
+// runsTarget reports whether one of this node's containers has the name of a port's target.
+func (k *Keeper) runsTarget(src Sources) bool {
+	_, d := k.Routes()
+	for _, h := range src.Own.Report().Hosts {
+		if d.hasTargetName(h) {
+			return true
+		}
+	}
+	return false
+}
+
+// reconcile computes this node's Spec, applies it to the kernel, and saves it. It returns false if a retry is needed.
+func (k *Keeper) reconcile(ctx context.Context, src Sources) (settled bool) {
 	k.mu.Lock()
 	last, all, updates := k.state, k.routes, k.updates
 	k.mu.Unlock()
@@ -201,10 +237,10 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	k.logFailure(ctx, err)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.state, k.routes, k.updates = next, all, updates
-	if len(updates) > 0 {
-		chans.Notify(k.pinsDue)
+	if !slices.Equal(updates, k.updates) {
+		k.pinRounds.Wake()
 	}
+	k.state, k.routes, k.updates = next, all, updates
 	close(k.done)
 	k.done = make(chan struct{})
 	knowsAll := complete && !deliveries.incomplete
