@@ -4,6 +4,7 @@ package integration
 
 import (
 	"encoding/json"
+	"fmt"
 	"testing"
 	"time"
 
@@ -36,15 +37,21 @@ func BenchmarkTargetDeadMachine(b *testing.B) {
 	})
 }
 
-// BenchmarkTargetIdleTraffic counts the Ethernet frames of an idle machine at home, in both directions.
+// BenchmarkTargetIdleTraffic counts the Ethernet frames of two idle machines at home, in both directions. The server
+// forwards ports to the second one.
 func BenchmarkTargetIdleTraffic(b *testing.B) {
 	const sample, month = 4 * time.Minute, 30 * 24 * time.Hour
 	h := startTwoHomes(b, nodeOptions{})
+	h.c.respond("game")
+	h.server.forwardMany(idlePorts, "game")
 	time.Sleep(settleTime)
-	before, began := h.b.uplinkBytes(), time.Now()
+	plainBefore, targetBefore, began := h.b.uplinkBytes(), h.c.uplinkBytes(), time.Now()
 	time.Sleep(sample)
-	perSecond := (h.b.uplinkBytes() - before) / time.Since(began).Seconds()
-	bench.Check(b, "a month's traffic of an idle machine at home, in a cluster of three", perSecond*month.Seconds()/1e6, "MB", bench.Limit{Goal: 500, Less: true})
+	toMonthlyMB := month.Seconds() / time.Since(began).Seconds() / 1e6
+	plain, target := (h.b.uplinkBytes()-plainBefore)*toMonthlyMB, (h.c.uplinkBytes()-targetBefore)*toMonthlyMB
+	limit := bench.Limit{Goal: 500, Less: true}
+	bench.Check(b, "a month's traffic of an idle machine at home, in a cluster of three", plain, "MB", limit)
+	bench.Check(b, fmt.Sprintf("a month's traffic of such a machine with %d idle forwarded ports", idlePorts), target, "MB", limit)
 }
 
 // uplinkBytes returns how much eth0 has sent and received.
