@@ -37,6 +37,7 @@ func TestExternalServicesOfTwoHomes(t *testing.T) {
 	h.second.respond("app")
 
 	device := h.addSameAddress()
+	h.pingDevice(device)
 	h.breakDevice(device)
 	h.breakProgram()
 }
@@ -103,6 +104,34 @@ func (h *sameRangeHomes) portReports(want fault, port, fix string) {
 	})
 }
 
+// pingDevice checks that pings reach a device, and that one which ignores pings does not count as broken.
+func (h *sameRangeHomes) pingDevice(device *testx.NetNS) {
+	h.server.cli("ping", "b-50", "-c", "3")
+	h.second.cli("ping", "b-50", "-c", "3", "--from", "app")
+	h.server.tracesToTarget("proxy", "b-50", "--probe")
+
+	device.Run(h.t, "sysctl", "-w", "net.ipv4.icmp_echo_ignore_all=1")
+	h.server.refuses(1, "no reply", "ping", "b-50", "-c", "1")
+	if out := h.server.cli("trace", "proxy", "b-50:5000", "--probe"); !strings.Contains(out, "ignore pings") {
+		h.t.Errorf("the trace does not explain the unanswered pings:\n%s", out)
+	}
+	device.Run(h.t, "sysctl", "-w", "net.ipv4.icmp_echo_ignore_all=0")
+}
+
+// nothingReachesDevice checks what the commands say of the service b-50, whose device is off.
+func (h *sameRangeHomes) nothingReachesDevice(absent fault) {
+	for _, m := range []*machine{h.server, h.first} {
+		m.refuses(1, "no reply", "ping", "b-50", "-c", "1")
+	}
+	h.server.refuses(1, "no reply", "ping", "b-50", "-c", "1", "--from", "proxy")
+	h.server.tracesTo(absent, "proxy", "b-50")
+	h.server.tracesTo(absent, "proxy", "b-50", "--probe")
+	h.server.wantListed("no reply at TCP port 5000", "service", "ls", "-o", "json")
+	if out := h.server.cli("connectivity", "test", "-o", "json"); strings.Contains(out, "b-50") {
+		h.t.Errorf("the test of the nodes' paths depends on the device:\n%s", out)
+	}
+}
+
 func (h *sameRangeHomes) breakDevice(device *testx.NetNS) {
 	h.server.awaitOutput(`"hidesClients": true`, "port", "add", "5001", "b-50", "--masquerade", "-o", "json")
 	unlisted := fault{cause.PortUnlisted, "port 5001/tcp is not among its ports (5000)"}
@@ -120,7 +149,9 @@ func (h *sameRangeHomes) breakDevice(device *testx.NetNS) {
 		h.t.Errorf("the fix does not name the address that the device sees: %s", fix)
 	}
 	device.Run(h.t, "ip", "link", "set", "eth0", "down")
-	h.allReport(fault{cause.DeviceSilent, "does not answer ARP"}, "b-50", "5001")
+	absent := fault{cause.DeviceSilent, "does not answer ARP"}
+	h.allReport(absent, "b-50", "5001")
+	h.nothingReachesDevice(absent)
 	h.server.cli("port", "rm", "5001")
 	h.first.cli("service", "rm", "b-50", "--yes")
 }

@@ -19,6 +19,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -209,7 +210,10 @@ func (p *parts) lendable(ctx context.Context, network string, limit int) []api.C
 			break
 		}
 		up := e.State == agent.StateAttached || e.State == agent.StateProvisional
-		if !up || e.Key.Namespace == netsetup.ProbeNamespace || cmp.Or(e.Network, ipam.DefaultNetwork) != network || network == ipam.DefaultNetwork && !e.DefaultRoute {
+		// An external service passes pings on to its device, which may be off.
+		isContainer := e.Key.Namespace != netsetup.ProbeNamespace && e.Key.Namespace != external.Namespace
+		fitsNetwork := cmp.Or(e.Network, ipam.DefaultNetwork) == network && (network != ipam.DefaultNetwork || e.DefaultRoute)
+		if !up || !isContainer || !fitsNetwork {
 			continue
 		}
 		x := api.ConnectivityEndpoint{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname, Address: e.Address, MTU: cmp.Or(e.MTU, p.Net.MTU()), Network: network}

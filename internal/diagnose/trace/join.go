@@ -167,6 +167,8 @@ func probed(side *api.TraceSide, to api.TraceEnd) api.TraceHop {
 	r := side.Probe
 	h := api.TraceHop{Node: side.Node, What: whatProbe, Subject: to.Address.String(), State: api.TraceOK}
 	switch {
+	case r.Received == 0 && IsExternal(to): // The probes of the service's ports decide; see WithExternal.
+		h.State, h.Detail = api.TraceWarn, fmt.Sprintf("none of %d pings was answered; many devices ignore pings", r.Sent)
 	case r.Received == 0:
 		h.State, h.Code = api.TraceBroken, cause.PacketsLost
 		if to.Node != "" {

@@ -33,7 +33,8 @@ type Range struct {
 	First, Last uint16
 }
 
-// Translation says which ports of a namespace lead to the same ports of a target. With the zero Translation, none does.
+// Translation says which ports of a namespace lead to the same ports of a target. Pings lead to the target too. With the
+// zero Translation, nothing passes.
 type Translation struct {
 	Target netip.Addr
 	Ports  []Range
@@ -52,6 +53,9 @@ func (ns *Namespace) Translate(t Translation) error {
 	if err := keeper.Section(table, func() {}, rules.IPv4).Sync(t.tables(), nil); err != nil {
 		return err
 	}
+	if err := nsx.Do(ns.handle(), ignorePings); err != nil {
+		return err
+	}
 	// Forwarding follows the table, so that the namespace never forwards without a filter.
 	if err := nsx.Do(ns.handle(), enableForwarding); err != nil {
 		return err
@@ -62,6 +66,19 @@ func (ns *Namespace) Translate(t Translation) error {
 	}
 	defer conntrack.Close()
 	_, err = conntrack.DeleteFlowsIf(t.outdates)
+	return err
+}
+
+// ignorePings keeps the calling thread's namespace from answering the pings that it does not translate: those by IPv6,
+// and those to a closed service. An answer would make the target look reachable.
+func ignorePings() error {
+	if err := os.WriteFile("/proc/sys/net/ipv4/icmp_echo_ignore_all", []byte("1"), 0); err != nil {
+		return err
+	}
+	err := os.WriteFile("/proc/sys/net/ipv6/icmp/echo_ignore_all", []byte("1"), 0)
+	if errors.Is(err, os.ErrNotExist) { // The kernel has no IPv6.
+		return nil
+	}
 	return err
 }
 
@@ -86,16 +103,22 @@ func enableForwarding() error {
 // connection ends with its port even if its conntrack entry stays.
 func (t Translation) tables() []rules.Table {
 	const dnatPriority, snatPriority = -100, 100
-	translated := rules.ConnStatus.Has(rules.StatusTranslated)
+	const echoReply, echoRequest = 0, 8
+	translated, target := rules.ConnStatus.Has(rules.StatusTranslated), t.Target.AsSlice()
 	var dnat, forward []rules.Rule
+	pass := func(what string, request, reply rules.Expr) {
+		dnat = append(dnat, rules.NewRule(what, request, rules.SendToAddr(t.Target)))
+		forward = append(forward,
+			rules.NewRule("requests", rules.Destination.Is(target...), request, translated, rules.Accept()),
+			rules.NewRule("replies", rules.Source.Is(target...), reply, translated, rules.Accept()))
+	}
 	for _, r := range t.Ports {
 		protocol, count := rules.Protocol.Is(r.Protocol), int(r.Last-r.First)+1
 		toPort, fromPort := rules.DestPort.Between(r.First, count), rules.SourcePort.Between(r.First, count)
-		target := t.Target.AsSlice()
-		dnat = append(dnat, rules.NewRule("listed ports", protocol, toPort, rules.SendToAddr(t.Target)))
-		forward = append(forward,
-			rules.NewRule("requests", rules.Destination.Is(target...), protocol, toPort, translated, rules.Accept()),
-			rules.NewRule("replies", rules.Source.Is(target...), protocol, fromPort, translated, rules.Accept()))
+		pass("listed ports", slices.Concat(protocol, toPort), slices.Concat(protocol, fromPort))
+	}
+	if t.Target.IsValid() {
+		pass("pings", slices.Concat(rules.IsICMP(), rules.ICMPType.Is(echoRequest)), slices.Concat(rules.IsICMP(), rules.ICMPType.Is(echoReply)))
 	}
 	forward = append(forward,
 		rules.NewRule("ICMP errors", rules.IsICMP(), rules.ConnState.Has(rules.StateRelated), translated, rules.Accept()),
@@ -108,13 +131,14 @@ func (t Translation) tables() []rules.Table {
 	}}}
 }
 
-// outdates reports whether t would translate a tracked connection differently. A UDP client that keeps sending would
-// otherwise stay with the former target, or stay untranslated.
+// outdates reports whether t would translate a tracked connection differently. A UDP client or a ping that keeps
+// sending would otherwise stay with the former target, or stay untranslated.
 func (t Translation) outdates(f nlx.Flow) bool {
 	listed := slices.ContainsFunc(t.Ports, func(r Range) bool {
 		return r.Protocol == f.Protocol && r.First <= f.Dst.Port() && f.Dst.Port() <= r.Last
 	})
-	if listed {
+	mayBePing := f.Protocol == unix.IPPROTO_ICMP && t.Target.IsValid()
+	if listed || mayBePing {
 		return f.ReplySrc.Addr() != t.Target
 	}
 	return f.ReplySrc.Addr() != f.Dst.Addr()
