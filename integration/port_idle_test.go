@@ -3,11 +3,14 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // idlePorts is the number of forwarded ports with which BenchmarkTargetIdleTraffic measures.
@@ -25,61 +28,83 @@ func (n *node) forwardMany(count int, target string) {
 	}
 }
 
-// portTraffic returns the node's metrics that would grow if it asked another node about ports, or changed a pin.
-func (n *node) portTraffic() string {
+// portRequests returns the line of the node's metrics that counts its requests for other nodes' ports, or "".
+func (n *node) portRequests() string {
 	n.t.Helper()
 	_, metrics := n.get("/metrics")
-	var counters strings.Builder
 	for line := range strings.Lines(metrics) {
-		countsPortRequests := strings.Contains(line, "_count{") && strings.Contains(line, "Ports/")
-		if countsPortRequests || strings.HasPrefix(line, "stellar_raft_last_index ") {
-			counters.WriteString(line)
+		if strings.HasPrefix(line, `stellar_peer_request_duration_seconds_count{procedure="stellar.v1.Ports/List"}`) {
+			return strings.TrimSpace(line)
 		}
 	}
-	return counters.String()
+	return ""
 }
 
-// TestIdlePortsSendNothing forwards ports to a machine behind a NAT, and counts the listener's requests during more than two
-// audits. The ports must then still follow their target.
-func TestIdlePortsSendNothing(t *testing.T) {
-	t.Parallel()
-	in := newInternet(t)
-	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
-	client := in.newVisitor(77)
-	server.startAgent("--init")
-	server.awaitReady()
-	home.startAgent()
-	home.joinAt(server, "192.0.2.1")
-	home.respond("one", "service", "game")
-	server.forwardMany(4, "game")
-	for _, m := range []*machine{server, home} {
-		if err := m.stopAgent(syscall.SIGTERM); err != nil {
-			t.Fatal(err)
-		}
-		m.returns()
-	}
-	server.awaitPort("a 8000/tcp", "b", "")
-	if counters := server.portTraffic(); !strings.Contains(counters, "Ports/") {
-		t.Fatalf("the metrics do not count the requests of `port ls`:\n%s", counters)
-	}
-
-	server.eventually("the cluster has settled", func() error { return server.staysSilent(5 * time.Second) })
-	if err := server.staysSilent(25 * time.Second); err != nil {
-		t.Error(err)
-	}
-
-	home.removeService("one")
-	home.launchResponder("two", "service", "game")
-	client.gets("tcp", "192.0.2.1:8000", "two 7000")
-	client.gets("udp", "192.0.2.1:8001", "two 7001")
-}
-
-// staysSilent waits, and returns an error if portTraffic has changed meanwhile.
+// staysSilent waits, and returns an error if the node has asked another node for its ports meanwhile.
 func (n *node) staysSilent(d time.Duration) error {
-	before := n.portTraffic()
+	before := n.portRequests()
 	time.Sleep(d)
-	if after := n.portTraffic(); after != before {
-		return fmt.Errorf("within %s, the counters of node %s have grown from\n%sto\n%s", d, n.name, before, after)
+	if after := n.portRequests(); after != before {
+		return fmt.Errorf("within %s, the requests of node %s have grown from %q to %q", d, n.name, before, after)
 	}
 	return nil
+}
+
+// TestIdlePortsSendNothing upgrades a listener and a machine behind a NAT in both orders. The last release's listener
+// polls its targets' nodes. The upgraded listener must stay silent for more than two audits, and at each stage the ports
+// must follow their target.
+func TestIdlePortsSendNothing(t *testing.T) {
+	t.Parallel()
+	need.Root(t)
+	old := nodeOptions{build: lastRelease.build(t)}
+	for name, listenerFirst := range map[string]bool{"listener first": true, "target first": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			in := newInternet(t)
+			server, home := in.newMachine(old).atPublic(1), in.newMachine(old).atSite(in.newSite(10), 12)
+			client := in.newVisitor(77)
+			server.startAgent("--init")
+			server.awaitReady()
+			home.startAgent()
+			home.joinAt(server, "192.0.2.1")
+			home.respond("one", "service", "game")
+			server.forwardMany(2, "game")
+			replace := func(from, to string) {
+				home.removeService(from)
+				home.respond(to, "service", "game")
+				client.gets("tcp", "192.0.2.1:8000", to+" 7000")
+				client.gets("udp", "192.0.2.1:8001", to+" 7001")
+			}
+			before := server.portRequests()
+			server.eventually("the metric counts the polls of the last release", func() error {
+				if server.portRequests() == before {
+					return errors.New("it has not grown")
+				}
+				return nil
+			})
+
+			first, second := server, home
+			if !listenerFirst {
+				first, second = home, server
+			}
+			first.upgradeAgent()
+			replace("one", "two")
+			second.upgradeAgent()
+			server.eventually("the listener has replaced the old pins", server.hasReplicatedPins)
+			if err := server.staysSilent(25 * time.Second); err != nil {
+				t.Error(err)
+			}
+			replace("two", "three")
+		})
+	}
+}
+
+// upgradeAgent replaces the machine's agent with the program under test.
+func (m *machine) upgradeAgent() {
+	m.t.Helper()
+	if err := m.stopAgent(syscall.SIGTERM); err != nil {
+		m.t.Fatal(err)
+	}
+	m.build = ""
+	m.returns()
 }
