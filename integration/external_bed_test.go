@@ -78,12 +78,12 @@ func hintedCommands(fix string) map[string]string {
 	return commands
 }
 
-// followHint types the stellar command that a fix gives for this node.
+// followHint types the stellar command that a fix gives for this node, and confirms its question.
 func (n *node) followHint(fix string) {
 	n.t.Helper()
 	args, ok := strings.CutPrefix(hintedCommands(fix)[n.name], "stellar ")
 	if !ok {
 		n.t.Fatalf("the fix has no stellar command for node %s: %s", n.name, fix)
 	}
-	n.cli(strings.Fields(args)...)
+	n.cli(append(strings.Fields(args), "--yes")...)
 }
