@@ -79,10 +79,10 @@ func (b *keeperBed) run(net *netsetup.Network) {
 	b.announcer = feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Node: nodeID(b.self), Reported: b.keeper.TargetsChanged, Logger: log,
 		View: func(fn func(*ipam.State)) { b.Read(func(v replica.View) { fn(v.State) }) },
-		Endpoints: func() ([]netip.Prefix, []feeder.Endpoint, <-chan struct{}) {
+		Endpoints: func() ([]netip.Prefix, []feeder.Endpoint) {
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			return []netip.Prefix{netip.MustParsePrefix("172.16.8.0/22")}, slices.Clone(b.endpoints), nil
+			return []netip.Prefix{netip.MustParsePrefix("172.16.8.0/22")}, slices.Clone(b.endpoints)
 		},
 	})
 	src := Sources{
