@@ -57,7 +57,8 @@ func TestEveryCauseHasARow(t *testing.T) {
 	}
 	for _, expr := range reported {
 		name := types.ExprString(expr)
-		isCopy := name == "name" || name == "was.Name" // health.Backend and `status --watch` pass on the name of another check.
+		// health.Backend, `status --watch` and package apifinding pass on a name that another place has chosen.
+		isCopy := name == "name" || name == "was.Name" || name == "f.Code"
 		hasRow := declared[name] != "" || isDeclared[strings.Trim(name, `"`)]
 		if !isCopy && !hasRow {
 			t.Errorf("%s: the status check %s needs a constant in internal/base/cause/code.go", fset.Position(expr.Pos()), name)
