@@ -15,4 +15,14 @@ type ContainerNetworks struct {
 	Networks []string // its Stellar networks
 	// PlainNetworks lists its user-defined Docker networks that are neither connected nor managed, by Docker's names.
 	PlainNetworks []string
+	// NetworkMode is "host", "bridge", "none" or "container:ID". It is empty for a container that was created in another
+	// network.
+	NetworkMode string
+	// Detached means that the container was to share another container's network namespace, and is no longer in it.
+	Detached bool
+}
+
+// DockerNetworkName is the name that a Stellar network has in one node's Docker.
+type DockerNetworkName struct {
+	Node, Network, Name string
 }

@@ -90,8 +90,11 @@ type ServiceList struct {
 	// Their services appear in Items with the state ServiceUnknown.
 	Silent []SilentNode `json:"silent,omitempty"`
 	// DockerContainers lists all of the answering node's Docker containers. Of other nodes, it lists the containers in
-	// a network whose name a Stellar network has, and the rest of their projects.
+	// a network whose name a Stellar network has, and the rest of their projects. It also lists the running
+	// containers of nerdctl that share a network namespace with the host or with each other.
 	DockerContainers []ContainerNetworks `json:"-"`
+	// DockerNetworks lists the nodes' connected Docker networks, and the managed ones that have containers.
+	DockerNetworks []DockerNetworkName `json:"-"`
 	// External lists the external services, sorted by name and node. It is empty if the request names a project.
 	External []ExternalService `json:"external,omitempty"`
 }

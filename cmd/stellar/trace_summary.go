@@ -72,7 +72,8 @@ func pathLines(hops []api.TraceHop) (lines []string) {
 				nodes = append(nodes, h.Node)
 			}
 			interfaces[h.Node] = slices.Compact(append(interfaces[h.Node], h.Subject))
-		case "tunnel", "networks", "allowed sources", "probe", "client", trace.WhatPort, trace.WhatPath, trace.WhatProgram, trace.WhatConnection, trace.WhatExternal, trace.WhatExit:
+		case "tunnel", "networks", "allowed sources", "probe", "client", trace.WhatPort, trace.WhatPath, trace.WhatProgram, trace.WhatConnection, trace.WhatExternal, trace.WhatExit,
+			trace.WhatNetworkMode:
 			notes = append(notes, "  "+h.What+": "+h.Detail)
 		case "source address":
 			if strings.HasPrefix(h.Detail, "masqueraded") {

@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/engine/docker/plainnet"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/reach"
+	"stellar.io/stellar/internal/service/netmode"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -58,6 +59,8 @@ type directory struct {
 	services func() []api.ServiceInstance
 	// containers returns those services and Docker's other containers, with their plain networks.
 	containers func() plainnet.Containers
+	// modes returns those containers with what else explains their network modes.
+	modes func() netmode.View
 	topology
 	prefix ula.Prefix // zero while IPv6 is off
 	// asker is where packets come from. A name that several containers have means the one that it sees.
@@ -77,7 +80,8 @@ func (b *Backend) directory(ctx context.Context, p *parts) directory {
 		return list
 	})
 	d.services = func() []api.ServiceInstance { return reports().Items }
-	d.containers = sync.OnceValue(func() plainnet.Containers { return plainnet.Of(reports()) })
+	d.modes = sync.OnceValue(func() netmode.View { return netmode.ViewOf(reports()) })
+	d.containers = func() plainnet.Containers { return d.modes().Containers }
 	if !forwarded {
 		d.elsewhere = sync.OnceValue(func() []api.Endpoint {
 			all, _, _ := b.node.EndpointsElsewhere(ctx) // a node that is silent has its names, and no network to reach

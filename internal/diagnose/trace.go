@@ -33,27 +33,43 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	}
 	d := b.directory(ctx, p)
 	d.preferred = b.id.ID
+	from := d.sourceEnd(s.From)
+	s.From = from.traced
 	var port uint16
 	if host, portText, ok := splitPort(s.To); ok {
 		if node, ok := p.nodeCalled(d, host); ok && !d.isClient(s.From) && !b.meansProgramOfHost(ctx, p, node, host, portText) {
 			t, err := b.tracePort(ctx, p, d, s.From, node, portText)
-			return t, p.explainOutsider(d, err, s.From)
+			to := typedEnd{at: place{name: node}}
+			return d.withStandIn(from, t, cmp.Or(d.refuseOutside(from, to, 0, t, err, p.serves), p.explainOutsider(d, err, s.From)))
 		}
 		if port, err = parseTCPPort(portText); err != nil {
 			return api.Trace{}, err
 		}
 		s.To = host
 	}
+	t, err := b.traceName(ctx, p, d, s, from, port)
+	return d.withStandIn(from, t, err)
+}
+
+// traceName traces the path to the name or address in s.To, which has no port.
+func (b *Backend) traceName(ctx context.Context, p *parts, d directory, s api.TraceSpec, from typedEnd, port uint16) (api.Trace, error) {
 	resolved := s // what the source's resolver is asked for
 	s.To = d.withoutNodeDomain(s.To)
 	if s.To != resolved.To {
 		resolved.To = nodeDomainName(s.To)
 	}
-	t, err := b.traceTo(ctx, p, d, s, port)
+	to := d.destinationEnd(p.overrideTarget(d, s.To), from)
+	if err := refuseSharedNamespace(from, to); err != nil {
+		return api.Trace{}, err
+	}
+	traced := s
+	traced.To = to.traced
+	t, err := b.traceTo(ctx, p, d, traced, port)
 	t, err = d.withUnroutedApp(b.node.UnroutedApps(), s, t, err)
 	t, err = b.followResolver(ctx, p, d, resolved, port, t, err)
 	t, err = d.withStoppedDestination(s, t, err)
-	return t, p.explainOutsider(d, err, s.From, s.To)
+	err = cmp.Or(d.refuseOutside(from, to, port, t, err, p.serves), p.explainOutsider(d, err, s.From, traced.To))
+	return d.withStandIn(to, t, err)
 }
 
 // traceTo traces the path to the container, node or address that the directory has for s.To, which has no port.

@@ -107,7 +107,7 @@ func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHo
 // the trace has no port, the hop names the port on which the container listens. The result is nil in these cases:
 //   - The container is not the destination, or is an external service.
 //   - The sockets cannot be read. This is harmless, because the hop only adds detail to the connection test.
-func inspectListeners(f *trace.Facts, place trace.Place) *api.TraceHop {
+func (p *parts) inspectListeners(f *trace.Facts, place trace.Place) *api.TraceHop {
 	if !f.Answering || place.NS < 0 || trace.IsExternal(f.Local) {
 		return nil
 	}
@@ -118,5 +118,27 @@ func inspectListeners(f *trace.Facts, place trace.Place) *api.TraceHop {
 	if f.Port == 0 {
 		return trace.AnyListener(f.Node, sockets)
 	}
+	devices, _ := procfs.ListeningDevices(place.NS, f.Port) // Without sock_diag, the addresses alone must do.
+	if hop := trace.BoundListener(f, place.Ifname, devices, p.areDockerNeighbours(f)); hop != nil {
+		return hop
+	}
 	return new(trace.Listener(f, sockets))
+}
+
+// areDockerNeighbours reports whether both ends of a trace are this node's containers in the same connected network.
+func (p *parts) areDockerNeighbours(f *trace.Facts) bool {
+	local, _ := p.endpointAt(f.Local.Address)
+	remote, _ := p.endpointAt(f.Remote.Address)
+	areConnected := local.ConnectedAddress.IsValid() && remote.ConnectedAddress.IsValid()
+	return areConnected && local.Network == remote.Network
+}
+
+// inspectCaptures warns if a program in the local container of a connected network captures packets, and misses those of
+// another machine.
+func inspectCaptures(f *trace.Facts, place trace.Place) []api.TraceHop {
+	if place.NS < 0 || f.SameNode || !f.ConnectedAddress.IsValid() {
+		return nil
+	}
+	devices, _ := procfs.CapturingDevices(place.NS) // The hop only adds detail.
+	return trace.MissedByCapture(f, place.Ifname, devices)
 }

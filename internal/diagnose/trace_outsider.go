@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"al.essio.dev/pkg/shellescape"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
@@ -30,10 +28,12 @@ func (d directory) withUnroutedApp(apps []catalog.UnroutedApp, s api.TraceSpec, 
 		if !slices.ContainsFunc(source.alternatives(), func(e place) bool { return e.network == app.Network }) {
 			return false
 		}
+		isTyped := s.To == app.Name || strings.EqualFold(s.To, app.Service)
 		if err == nil {
-			return isKnown && destination.Node == app.Node && destination.Name == app.Name
+			isApp := destination.Name == app.Name || isTyped && destination.Name == app.Main
+			return isKnown && destination.Node == app.Node && isApp
 		}
-		return s.To == app.Name || strings.EqualFold(s.To, app.Service)
+		return isTyped
 	})
 	if i < 0 {
 		return t, err
@@ -70,8 +70,8 @@ func (d directory) containerEnd(at place) api.TraceEnd {
 // isOtherThanNotFound reports whether a trace failed for a reason other than an unknown name.
 func isOtherThanNotFound(err error) bool { return err != nil && !isNotFound(err) }
 
-// explainOutsider replaces the error for a name that was not found, if a container outside Stellar's networks has that
-// name. It returns any other error unchanged.
+// explainOutsider replaces the error for a name that was not found, if a container of containerd outside Stellar's networks
+// has that name. It returns any other error unchanged.
 func (p *parts) explainOutsider(d directory, err error, ends ...string) error {
 	if !isNotFound(err) {
 		return err
@@ -85,10 +85,6 @@ func (d directory) explainOutsider(inContainerd map[events.Key]string, notFound 
 		if _, err := d.findWithServices(typed); !isNotFound(err) {
 			continue
 		}
-		if named := d.containersNamed(typed); len(named) > 0 {
-			running := filter(named, func(c api.ContainerNetworks) bool { return c.Running })
-			return errOutside(append(running, named...)[0])
-		}
 		want := api.ParseEndpointRef(typed)
 		for key, name := range inContainerd {
 			fit := server.FitOf(want.Container, key.ID, name, "")
@@ -101,20 +97,4 @@ func (d directory) explainOutsider(inContainerd map[events.Key]string, notFound 
 		break // The error is about the first end that is missing.
 	}
 	return notFound
-}
-
-// errOutside returns the error for a Docker container that has no endpoint.
-func errOutside(c api.ContainerNetworks) error {
-	refuse := func(predicate, fix string) error {
-		return api.Errorf(api.CodeNotFound, "the container %s on node %s %s", c.Name, c.Node, predicate).WithHint(fix)
-	}
-	switch onNode := "on node " + c.Node + ": "; {
-	case !c.Running:
-		return refuse("does not run", onNode+"`docker start "+shellescape.Quote(c.Name)+"`")
-	case c.OptedOut:
-		return refuse("is in no Stellar network, because its label stellar.io/network declines that", "create it again without that label")
-	case len(c.Networks) > 0:
-		return refuse("has no Stellar address yet", onNode+"`stellar check`")
-	}
-	return refuse("is in no Stellar network", "add it to a Docker network that `stellar docker ls` on node "+c.Node+" lists as connected or managed")
 }

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -22,7 +23,9 @@ func TestNoLocalContainerIsDenied(t *testing.T) {
 		"cache": "is in no Stellar network", "default/0123": "is in no Stellar network", "other/0123": "no container", "wikki": "no container",
 	} {
 		_, err := d.findWithServices(typed)
-		if err = d.explainOutsider(inContainerd, err, "gate", typed); err == nil || !strings.Contains(err.Error(), want) {
+		from := d.sourceEnd("gate")
+		refusal := d.refuseOutside(from, d.destinationEnd(typed, from), 0, api.Trace{}, err, servesAll)
+		if err = cmp.Or(refusal, d.explainOutsider(inContainerd, err, "gate", typed)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: the error is %v, want %q", typed, err, want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/docker/plainnet"
+	"stellar.io/stellar/internal/service/netmode"
 	"stellar.io/stellar/ipam"
 )
 
@@ -27,6 +28,7 @@ func dockerDirectory(containers ...plainnet.Container) directory {
 		preferred: "server", nodeName: func(id ipam.NodeID) string { return string(id) },
 		services: func() []api.ServiceInstance { return services }, containers: func() plainnet.Containers { return containers },
 	}
+	d.modes = func() netmode.View { return netmode.View{Containers: containers} }
 	address := netip.MustParseAddr("10.64.0.0")
 	for _, c := range containers {
 		if len(c.Networks) == 0 {
@@ -93,7 +95,7 @@ func TestSourceOutsideTheCluster(t *testing.T) {
 	t.Parallel()
 	d := dockerDirectory(dockerService("diary", "app", "server", nil, []string{"diary_default"}))
 	_, err := d.findWithServices("app")
-	if err = d.explainOutsider(nil, err, "app"); err == nil || !strings.Contains(err.Error(), "diary-app-1 on node server is in no Stellar network") {
+	if err = d.refuseOutside(d.sourceEnd("app"), typedEnd{}, 0, api.Trace{}, err, servesAll); err == nil || !strings.Contains(err.Error(), "diary-app-1 on node server is in no Stellar network") {
 		t.Errorf("the error is %v", err)
 	}
 }

@@ -107,7 +107,12 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		f.DNSServerFails = err == nil && check.DNSServerFails(status.Checks)
 	}
 	side := trace.Side(f)
-	side.Counters, side.Probe, side.Port = counters, probe, inspectListeners(f, place)
+	side.Counters, side.Probe, side.Port = counters, probe, p.inspectListeners(f, place)
+	if missed := inspectCaptures(f, place); f.Answering {
+		side.Enter = append(side.Enter, missed...)
+	} else {
+		side.Leave = slices.Concat(missed, side.Leave)
+	}
 	return *side, nil
 }
 

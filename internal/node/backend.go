@@ -53,7 +53,7 @@ type (
 	clientBackend    = clients.Backend
 	networkBackend   = networks.Backend
 	attachBackend    = attachments.Backend
-	portBackend      = portadmin.Backend
+	portBackend      = portadmin.Explainer
 	publicBackend    = publicports.Backend
 	externalBackend  = externaladmin.Backend
 	inventoryBackend = inventory.Inventory
@@ -109,7 +109,7 @@ func (n *Node) newBackends() backends {
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, ready),
 		endpointBackend: endpointBackend,
 		eventBackend:    &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
-		portBackend:     &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Firewall: readFirewall, StartCommand: n.startCommand},
+		portBackend:     n.newPortBackend(ready),
 		publicBackend:   &publicports.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Docker: dockerstate.NewAPI(n.opts.Config.Docker.Address), Served: n.catalog.Served},
 		externalBackend: &externaladmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},

@@ -4,10 +4,12 @@ import (
 	"context"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/forwards"
+	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -15,6 +17,16 @@ import (
 
 // readFirewall reads the packet filters of the agent's own namespace.
 func readFirewall(ctx context.Context) (firewall.Ruleset, error) { return host.Filters(ctx, -1) }
+
+// newPortBackend returns the backend of the calls about forwarded ports.
+func (n *Node) newPortBackend(ready service.Ready) *portadmin.Explainer {
+	return &portadmin.Explainer{
+		Backend: &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Firewall: readFirewall, StartCommand: n.startCommand},
+		ListServices: func(ctx context.Context, project string) (api.ServiceList, error) {
+			return n.inventoryBackend.Services(ctx, project)
+		},
+	}
+}
 
 // startCommand implements portadmin.Backend.StartCommand.
 func (n *Node) startCommand(ctx context.Context, target ipam.PortTarget) string {

@@ -9,7 +9,7 @@ import (
 func FromServiceList(l api.ServiceList) *stellarv1.ServicesListResponse {
 	return &stellarv1.ServicesListResponse{
 		Items: Each(l.Items, fromServiceInstance), Silent: Each(l.Silent, FromSilent), External: Each(l.External, FromExternalService),
-		DockerContainers: Each(l.DockerContainers, fromContainerNetworks),
+		DockerContainers: Each(l.DockerContainers, fromContainerNetworks), DockerNetworks: Each(l.DockerNetworks, fromDockerNetworkName),
 	}
 }
 
@@ -17,7 +17,7 @@ func FromServiceList(l api.ServiceList) *stellarv1.ServicesListResponse {
 func ToServiceList(m *stellarv1.ServicesListResponse) api.ServiceList {
 	return api.ServiceList{
 		Items: Each(m.GetItems(), toServiceInstance), Silent: Each(m.GetSilent(), ToSilent), External: Each(m.GetExternal(), ToExternalService),
-		DockerContainers: Each(m.GetDockerContainers(), toContainerNetworks),
+		DockerContainers: Each(m.GetDockerContainers(), toContainerNetworks), DockerNetworks: Each(m.GetDockerNetworks(), toDockerNetworkName),
 	}
 }
 
@@ -54,7 +54,7 @@ func fromContainerNetworks(c api.ContainerNetworks) *stellarv1.ContainerNetworks
 	return &stellarv1.ContainerNetworks{
 		Node: text(c.Node), Local: c.Local, Name: text(c.Name), Namespace: text(c.Namespace), Container: text(c.Container),
 		Project: text(c.Project), Service: text(c.Service), Running: c.Running, OptedOut: c.OptedOut,
-		Networks: Each(c.Networks, text), PlainNetworks: Each(c.PlainNetworks, text),
+		Networks: Each(c.Networks, text), PlainNetworks: Each(c.PlainNetworks, text), NetworkMode: text(c.NetworkMode), Detached: c.Detached,
 	}
 }
 
@@ -62,6 +62,14 @@ func toContainerNetworks(m *stellarv1.ContainerNetworks) api.ContainerNetworks {
 	return api.ContainerNetworks{
 		Node: m.GetNode(), Local: m.GetLocal(), Name: m.GetName(), Namespace: m.GetNamespace(), Container: m.GetContainer(),
 		Project: m.GetProject(), Service: m.GetService(), Running: m.GetRunning(), OptedOut: m.GetOptedOut(),
-		Networks: Each(m.GetNetworks(), text), PlainNetworks: Each(m.GetPlainNetworks(), text),
+		Networks: Each(m.GetNetworks(), text), PlainNetworks: Each(m.GetPlainNetworks(), text), NetworkMode: m.GetNetworkMode(), Detached: m.GetDetached(),
 	}
+}
+
+func fromDockerNetworkName(n api.DockerNetworkName) *stellarv1.DockerNetworkName {
+	return &stellarv1.DockerNetworkName{Node: text(n.Node), Network: text(n.Network), Name: text(n.Name)}
+}
+
+func toDockerNetworkName(m *stellarv1.DockerNetworkName) api.DockerNetworkName {
+	return api.DockerNetworkName{Node: m.GetNode(), Network: m.GetNetwork(), Name: m.GetName()}
 }

@@ -74,8 +74,9 @@ type ServicesListResponse struct {
 	Silent []*SilentNode `protobuf:"bytes,2,rep,name=silent,proto3" json:"silent,omitempty"`
 	// Only if the request names no project.
 	External []*ExternalService `protobuf:"bytes,3,rep,name=external,proto3" json:"external,omitempty"`
-	// Docker's containers with their networks.
+	// Docker's containers with their networks, and those of nerdctl that share a network namespace.
 	DockerContainers []*ContainerNetworks `protobuf:"bytes,4,rep,name=docker_containers,json=dockerContainers,proto3" json:"docker_containers,omitempty"`
+	DockerNetworks   []*DockerNetworkName `protobuf:"bytes,5,rep,name=docker_networks,json=dockerNetworks,proto3" json:"docker_networks,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -138,6 +139,74 @@ func (x *ServicesListResponse) GetDockerContainers() []*ContainerNetworks {
 	return nil
 }
 
+func (x *ServicesListResponse) GetDockerNetworks() []*DockerNetworkName {
+	if x != nil {
+		return x.DockerNetworks
+	}
+	return nil
+}
+
+// DockerNetworkName is the name that a Stellar network has in one node's Docker.
+type DockerNetworkName struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerNetworkName) Reset() {
+	*x = DockerNetworkName{}
+	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerNetworkName) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerNetworkName) ProtoMessage() {}
+
+func (x *DockerNetworkName) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerNetworkName.ProtoReflect.Descriptor instead.
+func (*DockerNetworkName) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DockerNetworkName) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DockerNetworkName) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *DockerNetworkName) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // ContainerNetworks describes a container by the networks that it belongs to.
 type ContainerNetworks struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -155,13 +224,17 @@ type ContainerNetworks struct {
 	Networks []string `protobuf:"bytes,10,rep,name=networks,proto3" json:"networks,omitempty"`
 	// Its Docker networks that are neither connected nor managed.
 	PlainNetworks []string `protobuf:"bytes,11,rep,name=plain_networks,json=plainNetworks,proto3" json:"plain_networks,omitempty"`
+	// host, bridge, none or container:ID. Empty for a container that was created in another network, and from an older agent.
+	NetworkMode string `protobuf:"bytes,12,opt,name=network_mode,json=networkMode,proto3" json:"network_mode,omitempty"`
+	// The container was to share another container's network namespace, and is no longer in that namespace.
+	Detached      bool `protobuf:"varint,13,opt,name=detached,proto3" json:"detached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ContainerNetworks) Reset() {
 	*x = ContainerNetworks{}
-	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	mi := &file_stellar_v1_services_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -173,7 +246,7 @@ func (x *ContainerNetworks) String() string {
 func (*ContainerNetworks) ProtoMessage() {}
 
 func (x *ContainerNetworks) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[2]
+	mi := &file_stellar_v1_services_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -186,7 +259,7 @@ func (x *ContainerNetworks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerNetworks.ProtoReflect.Descriptor instead.
 func (*ContainerNetworks) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{2}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ContainerNetworks) GetNode() string {
@@ -266,6 +339,20 @@ func (x *ContainerNetworks) GetPlainNetworks() []string {
 	return nil
 }
 
+func (x *ContainerNetworks) GetNetworkMode() string {
+	if x != nil {
+		return x.NetworkMode
+	}
+	return ""
+}
+
+func (x *ContainerNetworks) GetDetached() bool {
+	if x != nil {
+		return x.Detached
+	}
+	return false
+}
+
 type ServicesAddExternalRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -282,7 +369,7 @@ type ServicesAddExternalRequest struct {
 
 func (x *ServicesAddExternalRequest) Reset() {
 	*x = ServicesAddExternalRequest{}
-	mi := &file_stellar_v1_services_proto_msgTypes[3]
+	mi := &file_stellar_v1_services_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -294,7 +381,7 @@ func (x *ServicesAddExternalRequest) String() string {
 func (*ServicesAddExternalRequest) ProtoMessage() {}
 
 func (x *ServicesAddExternalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[3]
+	mi := &file_stellar_v1_services_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -307,7 +394,7 @@ func (x *ServicesAddExternalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicesAddExternalRequest.ProtoReflect.Descriptor instead.
 func (*ServicesAddExternalRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{3}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ServicesAddExternalRequest) GetName() string {
@@ -357,7 +444,7 @@ type ServicesAddExternalResponse struct {
 
 func (x *ServicesAddExternalResponse) Reset() {
 	*x = ServicesAddExternalResponse{}
-	mi := &file_stellar_v1_services_proto_msgTypes[4]
+	mi := &file_stellar_v1_services_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -369,7 +456,7 @@ func (x *ServicesAddExternalResponse) String() string {
 func (*ServicesAddExternalResponse) ProtoMessage() {}
 
 func (x *ServicesAddExternalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[4]
+	mi := &file_stellar_v1_services_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -382,7 +469,7 @@ func (x *ServicesAddExternalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicesAddExternalResponse.ProtoReflect.Descriptor instead.
 func (*ServicesAddExternalResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{4}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ServicesAddExternalResponse) GetService() *ExternalService {
@@ -417,7 +504,7 @@ type ServicesRemoveExternalRequest struct {
 
 func (x *ServicesRemoveExternalRequest) Reset() {
 	*x = ServicesRemoveExternalRequest{}
-	mi := &file_stellar_v1_services_proto_msgTypes[5]
+	mi := &file_stellar_v1_services_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +516,7 @@ func (x *ServicesRemoveExternalRequest) String() string {
 func (*ServicesRemoveExternalRequest) ProtoMessage() {}
 
 func (x *ServicesRemoveExternalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[5]
+	mi := &file_stellar_v1_services_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +529,7 @@ func (x *ServicesRemoveExternalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicesRemoveExternalRequest.ProtoReflect.Descriptor instead.
 func (*ServicesRemoveExternalRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{5}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ServicesRemoveExternalRequest) GetName() string {
@@ -468,7 +555,7 @@ type ServicesRemoveExternalResponse struct {
 
 func (x *ServicesRemoveExternalResponse) Reset() {
 	*x = ServicesRemoveExternalResponse{}
-	mi := &file_stellar_v1_services_proto_msgTypes[6]
+	mi := &file_stellar_v1_services_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -480,7 +567,7 @@ func (x *ServicesRemoveExternalResponse) String() string {
 func (*ServicesRemoveExternalResponse) ProtoMessage() {}
 
 func (x *ServicesRemoveExternalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[6]
+	mi := &file_stellar_v1_services_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -493,7 +580,7 @@ func (x *ServicesRemoveExternalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicesRemoveExternalResponse.ProtoReflect.Descriptor instead.
 func (*ServicesRemoveExternalResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{6}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ServicesRemoveExternalResponse) GetService() *ExternalService {
@@ -528,7 +615,7 @@ type ExternalService struct {
 
 func (x *ExternalService) Reset() {
 	*x = ExternalService{}
-	mi := &file_stellar_v1_services_proto_msgTypes[7]
+	mi := &file_stellar_v1_services_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +627,7 @@ func (x *ExternalService) String() string {
 func (*ExternalService) ProtoMessage() {}
 
 func (x *ExternalService) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[7]
+	mi := &file_stellar_v1_services_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +640,7 @@ func (x *ExternalService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExternalService.ProtoReflect.Descriptor instead.
 func (*ExternalService) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{7}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ExternalService) GetName() string {
@@ -664,7 +751,7 @@ type ServiceInstance struct {
 
 func (x *ServiceInstance) Reset() {
 	*x = ServiceInstance{}
-	mi := &file_stellar_v1_services_proto_msgTypes[8]
+	mi := &file_stellar_v1_services_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -676,7 +763,7 @@ func (x *ServiceInstance) String() string {
 func (*ServiceInstance) ProtoMessage() {}
 
 func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_services_proto_msgTypes[8]
+	mi := &file_stellar_v1_services_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -689,7 +776,7 @@ func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceInstance.ProtoReflect.Descriptor instead.
 func (*ServiceInstance) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_services_proto_rawDescGZIP(), []int{8}
+	return file_stellar_v1_services_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ServiceInstance) GetProject() string {
@@ -839,12 +926,17 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\x19stellar/v1/services.proto\x12\n" +
 	"stellar.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\x1a\x16stellar/v1/ports.proto\"/\n" +
 	"\x13ServicesListRequest\x12\x18\n" +
-	"\aproject\x18\x01 \x01(\tR\aproject\"\xfe\x01\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\"\xc6\x02\n" +
 	"\x14ServicesListResponse\x121\n" +
 	"\x05items\x18\x01 \x03(\v2\x1b.stellar.v1.ServiceInstanceR\x05items\x12.\n" +
 	"\x06silent\x18\x02 \x03(\v2\x16.stellar.v1.SilentNodeR\x06silent\x127\n" +
 	"\bexternal\x18\x03 \x03(\v2\x1b.stellar.v1.ExternalServiceR\bexternal\x12J\n" +
-	"\x11docker_containers\x18\x04 \x03(\v2\x1d.stellar.v1.ContainerNetworksR\x10dockerContainers\"\xbb\x02\n" +
+	"\x11docker_containers\x18\x04 \x03(\v2\x1d.stellar.v1.ContainerNetworksR\x10dockerContainers\x12F\n" +
+	"\x0fdocker_networks\x18\x05 \x03(\v2\x1d.stellar.v1.DockerNetworkNameR\x0edockerNetworks\"U\n" +
+	"\x11DockerNetworkName\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xfa\x02\n" +
 	"\x11ContainerNetworks\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05local\x18\x02 \x01(\bR\x05local\x12\x12\n" +
@@ -857,7 +949,9 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\topted_out\x18\t \x01(\bR\boptedOut\x12\x1a\n" +
 	"\bnetworks\x18\n" +
 	" \x03(\tR\bnetworks\x12%\n" +
-	"\x0eplain_networks\x18\v \x03(\tR\rplainNetworks\"\x91\x01\n" +
+	"\x0eplain_networks\x18\v \x03(\tR\rplainNetworks\x12!\n" +
+	"\fnetwork_mode\x18\f \x01(\tR\vnetworkMode\x12\x1a\n" +
+	"\bdetached\x18\r \x01(\bR\bdetached\"\x91\x01\n" +
 	"\x1aServicesAddExternalRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x18\n" +
@@ -924,47 +1018,49 @@ func file_stellar_v1_services_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_services_proto_rawDescData
 }
 
-var file_stellar_v1_services_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_stellar_v1_services_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_stellar_v1_services_proto_goTypes = []any{
 	(*ServicesListRequest)(nil),            // 0: stellar.v1.ServicesListRequest
 	(*ServicesListResponse)(nil),           // 1: stellar.v1.ServicesListResponse
-	(*ContainerNetworks)(nil),              // 2: stellar.v1.ContainerNetworks
-	(*ServicesAddExternalRequest)(nil),     // 3: stellar.v1.ServicesAddExternalRequest
-	(*ServicesAddExternalResponse)(nil),    // 4: stellar.v1.ServicesAddExternalResponse
-	(*ServicesRemoveExternalRequest)(nil),  // 5: stellar.v1.ServicesRemoveExternalRequest
-	(*ServicesRemoveExternalResponse)(nil), // 6: stellar.v1.ServicesRemoveExternalResponse
-	(*ExternalService)(nil),                // 7: stellar.v1.ExternalService
-	(*ServiceInstance)(nil),                // 8: stellar.v1.ServiceInstance
-	(*SilentNode)(nil),                     // 9: stellar.v1.SilentNode
-	(*PortForward)(nil),                    // 10: stellar.v1.PortForward
-	(*timestamppb.Timestamp)(nil),          // 11: google.protobuf.Timestamp
-	(*PublishedPort)(nil),                  // 12: stellar.v1.PublishedPort
-	(*CheckFinding)(nil),                   // 13: stellar.v1.CheckFinding
+	(*DockerNetworkName)(nil),              // 2: stellar.v1.DockerNetworkName
+	(*ContainerNetworks)(nil),              // 3: stellar.v1.ContainerNetworks
+	(*ServicesAddExternalRequest)(nil),     // 4: stellar.v1.ServicesAddExternalRequest
+	(*ServicesAddExternalResponse)(nil),    // 5: stellar.v1.ServicesAddExternalResponse
+	(*ServicesRemoveExternalRequest)(nil),  // 6: stellar.v1.ServicesRemoveExternalRequest
+	(*ServicesRemoveExternalResponse)(nil), // 7: stellar.v1.ServicesRemoveExternalResponse
+	(*ExternalService)(nil),                // 8: stellar.v1.ExternalService
+	(*ServiceInstance)(nil),                // 9: stellar.v1.ServiceInstance
+	(*SilentNode)(nil),                     // 10: stellar.v1.SilentNode
+	(*PortForward)(nil),                    // 11: stellar.v1.PortForward
+	(*timestamppb.Timestamp)(nil),          // 12: google.protobuf.Timestamp
+	(*PublishedPort)(nil),                  // 13: stellar.v1.PublishedPort
+	(*CheckFinding)(nil),                   // 14: stellar.v1.CheckFinding
 }
 var file_stellar_v1_services_proto_depIdxs = []int32{
-	8,  // 0: stellar.v1.ServicesListResponse.items:type_name -> stellar.v1.ServiceInstance
-	9,  // 1: stellar.v1.ServicesListResponse.silent:type_name -> stellar.v1.SilentNode
-	7,  // 2: stellar.v1.ServicesListResponse.external:type_name -> stellar.v1.ExternalService
-	2,  // 3: stellar.v1.ServicesListResponse.docker_containers:type_name -> stellar.v1.ContainerNetworks
-	7,  // 4: stellar.v1.ServicesAddExternalResponse.service:type_name -> stellar.v1.ExternalService
-	7,  // 5: stellar.v1.ServicesAddExternalResponse.replaced:type_name -> stellar.v1.ExternalService
-	7,  // 6: stellar.v1.ServicesRemoveExternalResponse.service:type_name -> stellar.v1.ExternalService
-	10, // 7: stellar.v1.ExternalService.forwarded_ports:type_name -> stellar.v1.PortForward
-	11, // 8: stellar.v1.ServiceInstance.since:type_name -> google.protobuf.Timestamp
-	12, // 9: stellar.v1.ServiceInstance.published_ports:type_name -> stellar.v1.PublishedPort
-	10, // 10: stellar.v1.ServiceInstance.forwarded_ports:type_name -> stellar.v1.PortForward
-	13, // 11: stellar.v1.ServiceInstance.problem:type_name -> stellar.v1.CheckFinding
-	0,  // 12: stellar.v1.Services.List:input_type -> stellar.v1.ServicesListRequest
-	3,  // 13: stellar.v1.Services.AddExternal:input_type -> stellar.v1.ServicesAddExternalRequest
-	5,  // 14: stellar.v1.Services.RemoveExternal:input_type -> stellar.v1.ServicesRemoveExternalRequest
-	1,  // 15: stellar.v1.Services.List:output_type -> stellar.v1.ServicesListResponse
-	4,  // 16: stellar.v1.Services.AddExternal:output_type -> stellar.v1.ServicesAddExternalResponse
-	6,  // 17: stellar.v1.Services.RemoveExternal:output_type -> stellar.v1.ServicesRemoveExternalResponse
-	15, // [15:18] is the sub-list for method output_type
-	12, // [12:15] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	9,  // 0: stellar.v1.ServicesListResponse.items:type_name -> stellar.v1.ServiceInstance
+	10, // 1: stellar.v1.ServicesListResponse.silent:type_name -> stellar.v1.SilentNode
+	8,  // 2: stellar.v1.ServicesListResponse.external:type_name -> stellar.v1.ExternalService
+	3,  // 3: stellar.v1.ServicesListResponse.docker_containers:type_name -> stellar.v1.ContainerNetworks
+	2,  // 4: stellar.v1.ServicesListResponse.docker_networks:type_name -> stellar.v1.DockerNetworkName
+	8,  // 5: stellar.v1.ServicesAddExternalResponse.service:type_name -> stellar.v1.ExternalService
+	8,  // 6: stellar.v1.ServicesAddExternalResponse.replaced:type_name -> stellar.v1.ExternalService
+	8,  // 7: stellar.v1.ServicesRemoveExternalResponse.service:type_name -> stellar.v1.ExternalService
+	11, // 8: stellar.v1.ExternalService.forwarded_ports:type_name -> stellar.v1.PortForward
+	12, // 9: stellar.v1.ServiceInstance.since:type_name -> google.protobuf.Timestamp
+	13, // 10: stellar.v1.ServiceInstance.published_ports:type_name -> stellar.v1.PublishedPort
+	11, // 11: stellar.v1.ServiceInstance.forwarded_ports:type_name -> stellar.v1.PortForward
+	14, // 12: stellar.v1.ServiceInstance.problem:type_name -> stellar.v1.CheckFinding
+	0,  // 13: stellar.v1.Services.List:input_type -> stellar.v1.ServicesListRequest
+	4,  // 14: stellar.v1.Services.AddExternal:input_type -> stellar.v1.ServicesAddExternalRequest
+	6,  // 15: stellar.v1.Services.RemoveExternal:input_type -> stellar.v1.ServicesRemoveExternalRequest
+	1,  // 16: stellar.v1.Services.List:output_type -> stellar.v1.ServicesListResponse
+	5,  // 17: stellar.v1.Services.AddExternal:output_type -> stellar.v1.ServicesAddExternalResponse
+	7,  // 18: stellar.v1.Services.RemoveExternal:output_type -> stellar.v1.ServicesRemoveExternalResponse
+	16, // [16:19] is the sub-list for method output_type
+	13, // [13:16] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_services_proto_init() }
@@ -981,7 +1077,7 @@ func file_stellar_v1_services_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_services_proto_rawDesc), len(file_stellar_v1_services_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

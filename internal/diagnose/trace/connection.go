@@ -123,6 +123,9 @@ func WithConnection(t api.Trace, connection api.TraceHop, listener *api.TraceHop
 	case listener.State == api.TraceBroken && refused:
 		h = *listener
 		h.Detail = connection.Detail + ": " + listener.Detail
+	case listener.State == api.TraceWarn && refused:
+		// Only the trace's own connection is refused; see BoundListener.
+		h = *listener
 	case listener.State == api.TraceBroken && untested:
 		// Nothing listens on the port, so the hop is broken even without an attempt to connect.
 		h = *listener

@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/project"
@@ -171,8 +172,8 @@ func (c *Cluster) WarnIfNothingJoins(services []string) {
 		if len(s.Networks) > 0 || s.Setting(labels.Network) != "" {
 			return
 		}
-		if mode := cmp.Or(s.Config.NetworkMode, s.Mode); mode == "host" || mode == "bridge" {
-			reasons = append(reasons, name+" has network_mode: "+mode)
+		if mode := cmp.Or(s.Config.NetworkMode, workload.NetworkMode(s.Mode)); mode == workload.ModeHost || mode == workload.ModeBridge {
+			reasons = append(reasons, name+" has network_mode: "+string(mode))
 		}
 	}
 	if len(reasons) > 0 && c.Line.Verb == "up" {

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"stellar.io/stellar/internal/base/workload"
 )
 
 // Project is the network-related part of what `compose config` prints. The engine has merged
@@ -49,7 +51,7 @@ type ServiceConfig struct {
 	DependsOn     map[string]Dependency     `yaml:"depends_on"`
 	Labels        map[string]string         `yaml:"labels"`
 	Annotations   map[string]string         `yaml:"annotations"`
-	NetworkMode   string                    `yaml:"network_mode"`
+	NetworkMode   workload.NetworkMode      `yaml:"network_mode"`
 	Networks      map[string]ServiceNetwork `yaml:"networks"`
 	MACAddress    string                    `yaml:"mac_address"`
 	Links         []string                  `yaml:"links"`

@@ -19,7 +19,7 @@ import (
 // container. The exception is KeptLabels, the labels that an earlier release has already given the service.
 func newPlan(p *compose.Project, run *compose.OneOff) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {
-		if owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); ok {
+		if owner := s.Config.NetworkMode.Service(); owner != "" {
 			s.Owner = owner
 		}
 		if own := s.Setting(labels.Network); own == "false" || own == "none" {

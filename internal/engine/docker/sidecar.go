@@ -20,7 +20,7 @@ func (c *Compose) sidecars(ctx context.Context) (list []sidecar) {
 	all, _ := projectContainers(ctx, c.path, c.plan.Project) // If dockerd is down, the compose command reports that.
 	running := slices.DeleteFunc(all, func(k container) bool { return !k.State.Running })
 	for _, k := range running {
-		if i := slices.IndexFunc(running, func(owner container) bool { return k.HostConfig.NetworkMode == "container:"+owner.ID }); i >= 0 {
+		if i := slices.IndexFunc(running, func(owner container) bool { return k.HostConfig.NetworkMode.Container() == owner.ID }); i >= 0 {
 			list = append(list, sidecar{k, running[i]})
 		}
 	}

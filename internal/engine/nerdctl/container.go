@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
@@ -45,7 +46,7 @@ func (c Container) Outdated(hash string, image engine.Image) bool {
 // OwnerID returns the ID of the container whose network namespace c shares, or "".
 func (c Container) OwnerID() string {
 	for _, name := range c.Networks() {
-		if id, ok := strings.CutPrefix(name, "container:"); ok {
+		if id := workload.NetworkMode(name).Container(); id != "" {
 			return id
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
@@ -123,16 +124,16 @@ func (s *service) translate(p *compose.Project, run *oneOff) {
 
 // shareNetwork translates a network_mode that names a service or a container.
 func (s *service) shareNetwork(p *compose.Project) {
-	kind, target, _ := strings.Cut(s.Config.NetworkMode, ":")
-	switch {
-	case kind == "service" && p.Services[target].NetworkMode == "host":
+	mode := s.Config.NetworkMode
+	switch target := mode.Service(); {
+	case target != "" && p.Services[target].NetworkMode == workload.ModeHost:
 		s.Mode = "host"
 		return
-	case kind == "service": // nerdctl supports only container:NAME.
+	case target != "": // nerdctl supports only container:NAME.
 		s.Owner, s.ownerName = target, compose.ContainerName(p.Name, target, p.Services[target], 1)
-		s.Mode = "container:" + s.ownerName
-	case kind == "container":
-		s.ownerName = target
+		s.Mode = string(workload.SidecarOf(s.ownerName))
+	case mode.Container() != "":
+		s.ownerName = mode.Container()
 	default:
 		return
 	}

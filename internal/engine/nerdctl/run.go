@@ -6,6 +6,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/engine/runline"
 )
 
@@ -15,7 +16,7 @@ import (
 // The boolean argument reports whether iptables is installed. Without iptables, nerdctl rejects --publish.
 func RunArgs(r runline.Line, iptables bool) []string {
 	r, front, theirs := r.WithNetworkLabels(func(names []string) []string { return []string{strings.Join(names, ",")} })
-	isSidecar := len(theirs) == 1 && strings.HasPrefix(theirs[0], "container:")
+	isSidecar := len(theirs) == 1 && workload.NetworkMode(theirs[0]).Container() != ""
 	if policy := r.Last("restart"); policy != "" && policy != "no" && isSidecar {
 		r.Flags = append(r.Without("restart"), runline.NewLabel(labels.SidecarRestart, policy))
 	}

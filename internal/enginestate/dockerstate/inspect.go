@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/url"
 	"time"
+
+	"stellar.io/stellar/internal/base/workload"
 )
 
 // Inspected holds the fields of dockerd's description of a container that Stellar uses. `docker inspect` prints the same
@@ -23,7 +25,7 @@ type Inspected struct {
 		Env, Cmd []string
 	}
 	HostConfig struct {
-		NetworkMode  string
+		NetworkMode  workload.NetworkMode
 		DNS          []string
 		PortBindings portBindings
 	}

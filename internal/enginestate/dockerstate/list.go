@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/base/workload"
 )
 
 // Listed is a container in dockerd's listing, which includes stopped containers.
@@ -22,7 +23,7 @@ type Listed struct {
 	State           string // created, running, paused, restarting, removing, exited or dead
 	Status          string // such as "Up 2 hours (healthy)" or "Exited (1) 5 seconds ago"
 	Labels          map[string]string
-	HostConfig      struct{ NetworkMode string }
+	HostConfig      struct{ NetworkMode workload.NetworkMode }
 	NetworkSettings struct{ Networks map[string]Attachment }
 }
 

@@ -45,7 +45,7 @@ func (d daemon) observe(ctx context.Context) (host, error) {
 			continue
 		}
 		c := container{
-			id: listed.ID, name: listed.Name(), labels: listed.Labels, networkMode: listed.HostConfig.NetworkMode, endpoints: map[string]endpoint{},
+			id: listed.ID, name: listed.Name(), labels: listed.Labels, networkMode: string(listed.HostConfig.NetworkMode), endpoints: map[string]endpoint{},
 			running: listed.State != "created" && listed.State != "exited", paused: listed.State == "paused",
 			healthPending: strings.HasSuffix(listed.Status, "starting)"),
 		}

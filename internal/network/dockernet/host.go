@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
@@ -123,7 +124,7 @@ func (c container) isOneOff() bool { return c.labels["com.docker.compose.oneoff"
 
 func (c container) sharesNamespaceOf(owner container) bool {
 	return slices.ContainsFunc(append([]string{c.networkMode}, c.otherModes...), func(mode string) bool {
-		return mode == "container:"+owner.id || mode == "container:"+owner.name
+		return workload.NetworkMode(mode).Joins(owner.id, owner.name) // --pid and --ipc have the same syntax.
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/workload"
 )
 
 // List implements server.DockerConnector. It does not wait for a running conversion.
@@ -51,7 +52,7 @@ func (h host) describe(name string) api.DockerNetwork {
 			n.Stopped = append(n.Stopped, c.name)
 		}
 		for _, other := range h.containers {
-			if other.networkMode == "container:"+c.id || other.networkMode == "container:"+c.name {
+			if workload.NetworkMode(other.networkMode).Joins(c.id, c.name) {
 				n.Sidecars = append(n.Sidecars, other.name)
 			}
 		}

@@ -100,6 +100,9 @@ func (v View) admitNetwork(name string) error {
 	return nil
 }
 
+// ReservesHostPorts reports whether every node refuses these ports for a program of its host.
+func ReservesHostPorts(ports Ports) bool { return View{}.admitHostPorts(ports) != nil }
+
 // admitHostPorts keeps the agent and Stellar's DNS server out of reach. The DNS server would answer every client of the
 // service as it answers a local container.
 func (v View) admitHostPorts(ports Ports) error {

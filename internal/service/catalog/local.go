@@ -29,7 +29,7 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 	}
 	var entries []entry
 	for _, c := range now.Containers {
-		switch owner := (events.Key{Namespace: c.Namespace, ID: c.NetworkOf}); {
+		switch owner := (events.Key{Namespace: c.Namespace, ID: c.Mode.Container()}); {
 		case c.Stray:
 		case inNetwork[owner]:
 			e := newEntry(self, c, netip.Addr{})

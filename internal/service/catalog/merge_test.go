@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/inventory"
@@ -45,7 +46,7 @@ func TestMerge(t *testing.T) {
 	here, there, db := running("web", "10.1.0.2"), running("web", "10.1.1.2"), running("db", "10.1.1.3")
 	sick, stray, outside, sidecar := here, there, db, running("side", "10.1.1.2")
 	sick.Health, stray.Stray, outside.Networks = api.HealthUnhealthy, true, []string{"private"}
-	sidecar.NetworkOf, sidecar.Networks = there.ID, nil
+	sidecar.Mode, sidecar.Networks = workload.SidecarOf(there.ID), nil
 	withoutDockerd := func(owner events.Key, attached bool) *report {
 		leases := map[netip.Addr]inventory.Lease{there.Addresses[ipam.DefaultNetwork]: {Owner: owner, Attached: attached}}
 		now := &inventory.Snapshot{DockerErr: errors.New("stopped"), Leases: leases}

@@ -58,14 +58,13 @@ func (k *Keeper) outsideChecks(n networkOutcome, readers []proxies.Proxy) (check
 func containerOutside(cgroups []string, local *inventory.Snapshot, access networkAccess) (_ inventory.Container, isOutside bool) {
 	all := slices.Concat(local.Containers, local.Outsiders)
 	i := slices.IndexFunc(all, func(c inventory.Container) bool { return procfs.IsCgroupOf(cgroups, c.ID) })
-	if i >= 0 && all[i].NetworkOf != "" {
-		owner := all[i].NetworkOf
-		i = slices.IndexFunc(all, func(c inventory.Container) bool { return c.ID == owner })
-	}
 	if i < 0 {
 		return inventory.Container{}, false
 	}
-	c := all[i]
+	c, found := mainOf(all[i], local)
+	if !found {
+		return inventory.Container{}, false
+	}
 	// A container of ctr without any network may have joined another network namespace by its path.
 	hasKnownNetworks := c.Namespace == dockerstate.Namespace || c.PlainEngine || len(c.Networks) > 0
 	hasAccess := slices.ContainsFunc(c.Networks, func(name string) bool { return slices.Contains(access.from, name) })
@@ -74,7 +73,7 @@ func containerOutside(cgroups []string, local *inventory.Snapshot, access networ
 
 // joinFix returns the next step that brings a local container into the network.
 func (in listInput) joinFix(c inventory.Container, node string, local *inventory.Snapshot, access networkAccess) string {
-	network, steps := in.network.Name, unrouted{Service: c.Service}
+	network, steps := in.network.Name, stepsFor(c, local)
 	if c.Namespace != dockerstate.Namespace {
 		return steps.fix(c.Name, node, network)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 )
@@ -15,7 +16,9 @@ func TestTraefikOutsideNetwork(t *testing.T) {
 		return inventory.Container{Key: events.Key{Namespace: "moby", ID: derivedID(name)}, Name: name, Networks: networks}
 	}
 	sidecar, service := docker("traefik"), docker("traefik")
-	sidecar.NetworkOf, service.Service = derivedID("vpn"), "edge"
+	sidecar.Mode, service.Service = workload.SidecarOf(derivedID("vpn")), "edge"
+	onBridge := service
+	onBridge.Mode = workload.ModeBridge
 	ofCtr := inventory.Container{Key: events.Key{Namespace: "default", ID: derivedID("traefik")}, Name: "traefik"}
 	ofNerdctl := ofCtr
 	ofNerdctl.PlainEngine = true
@@ -41,6 +44,7 @@ func TestTraefikOutsideNetwork(t *testing.T) {
 		{name: "managed", containers: []inventory.Container{docker("traefik")}, isManaged: true, fix: "docker network connect proxy traefik"},
 		{name: "beside an outsider", containers: []inventory.Container{sidecar, docker("vpn")}, connections: connected, fix: "connect web vpn"},
 		{name: "a compose service", containers: []inventory.Container{service}, connections: connected, fix: "network web to the networks of the service edge"},
+		{name: "on the default bridge", containers: []inventory.Container{onBridge}, connections: connected, fix: "remove the key network_mode from the service edge"},
 		{name: "nerdctl", containers: []inventory.Container{ofNerdctl}, fix: "proxy in its label stellar.io/network"},
 	} {
 		local := &inventory.Snapshot{Outsiders: tt.containers, Connections: tt.connections}

@@ -6,11 +6,11 @@ import (
 	"maps"
 	"slices"
 
-	"al.essio.dev/pkg/shellescape"
-
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/service/netmode"
 )
 
 // UnroutedApp is a running container that has Traefik's labels, but has forgotten the proxy's network. It is in no network
@@ -19,6 +19,7 @@ type UnroutedApp struct {
 	Network       string // the network with discovery
 	Node          string // the name of the container's node
 	Name, Service string // Service is empty for a container that compose has not created.
+	Main          string // the container whose network namespace the app shares, or ""
 	Fix           string
 }
 
@@ -31,6 +32,12 @@ func (a UnroutedApp) Problem() string {
 // unrouted holds what other nodes need to know to print the fix for an UnroutedApp.
 type unrouted struct {
 	Service string `json:"service,omitempty"`
+	// Main is set if the app is a sidecar, and names the container that must join the network. MainService is its service.
+	Main        string `json:"main,omitempty"`
+	MainService string `json:"mainService,omitempty"`
+	// Mode is set if the container that must join was created in one of Docker's built-in networks.
+	Mode        workload.NetworkMode `json:"mode,omitempty"`
+	HasSidecars bool                 `json:"hasSidecars,omitempty"`
 	// DockerNetwork is the name that the network has in the app's Docker. It is empty for the containers of other engines.
 	DockerNetwork string `json:"dockerNetwork,omitempty"`
 }
@@ -41,19 +48,47 @@ func (k *Keeper) unroutedOf(c inventory.Container, network string, local *invent
 		_, found := k.state.Networks[name]
 		return found
 	}
-	canJoin := !c.UsesHost && c.NetworkOf == ""
+	main, found := mainOf(c, local)
+	canJoin := found && main.Mode != workload.ModeHost
 	isServing := c.State == api.ServiceRunning && !c.Stray
-	if !isServing || !canJoin || slices.ContainsFunc(c.Networks, hasDiscovery) {
+	if !isServing || !canJoin || slices.ContainsFunc(slices.Concat(c.Networks, main.Networks), hasDiscovery) {
 		return nil
 	}
+	steps := stepsFor(main, local)
+	if main.Key != c.Key {
+		steps.Service, steps.Main, steps.MainService = c.Service, main.Name, main.Service
+	}
 	if c.Namespace != dockerstate.Namespace {
-		return &unrouted{Service: c.Service}
+		return &steps
 	}
 	if k.localTraefik.readsDocker {
 		return nil
 	}
-	dockerName, _ := dockerNameOf(network, local)
-	return &unrouted{Service: c.Service, DockerNetwork: dockerName}
+	steps.DockerNetwork, _ = dockerNameOf(network, local)
+	return &steps
+}
+
+// mainOf returns the local container whose network namespace c uses. That is c itself unless c is a sidecar.
+func mainOf(c inventory.Container, local *inventory.Snapshot) (main inventory.Container, found bool) {
+	if c.Mode.Container() == "" {
+		return c, true
+	}
+	for _, other := range slices.Concat(local.Containers, local.Outsiders) {
+		if c.Mode.Joins(other.ID, other.Name) {
+			return other, other.Mode.Container() == ""
+		}
+	}
+	return inventory.Container{}, false
+}
+
+// stepsFor describes a local container that is to join a network. It leaves DockerNetwork unset.
+func stepsFor(c inventory.Container, local *inventory.Snapshot) unrouted {
+	isSidecar := func(other inventory.Container) bool { return other.Mode.Joins(c.ID, c.Name) }
+	steps := unrouted{Service: c.Service, HasSidecars: slices.ContainsFunc(local.Containers, isSidecar) || slices.ContainsFunc(local.Outsiders, isSidecar)}
+	if c.Mode.IsBuiltIn() {
+		steps.Mode = c.Mode
+	}
+	return steps
 }
 
 // dockerNameOf returns the name that a Stellar network has in this machine's Docker. If the snapshot shows no such Docker
@@ -74,26 +109,21 @@ func dockerNameOf(network string, local *inventory.Snapshot) (name string, found
 
 // fix returns the steps that add a container to the network.
 func (u unrouted) fix(container, node, network string) string {
-	network = cmp.Or(u.DockerNetwork, network)
-	up := "stellar compose up -d"
-	if u.DockerNetwork != "" {
-		up = "docker compose up -d"
+	j := netmode.Joiner{Node: node, Name: container, Service: u.Service, Mode: u.Mode, HasSidecars: u.HasSidecars}
+	if u.Main != "" {
+		j.Name, j.Service = u.Main, u.MainService
 	}
-	switch {
-	case u.Service != "":
-		return fmt.Sprintf("in the compose file, add the external network %.128s to the networks of the service %.128s; then on node %s, in the project's folder: %s %.128s",
-			network, u.Service, node, up, shellescape.Quote(u.Service))
-	case u.DockerNetwork != "":
-		return fmt.Sprintf("on node %s: docker network connect %s %s", node, shellescape.Quote(network), shellescape.Quote(container))
+	if u.DockerNetwork == "" {
+		return j.LabelFix(network)
 	}
-	return fmt.Sprintf("on node %s, create the container again with %s in its label stellar.io/network", node, network)
+	return j.DockerFix(u.DockerNetwork)
 }
 
 func (in listInput) unroutedApps() (apps []UnroutedApp) {
 	for _, m := range in.network.Members {
 		for _, c := range cmp.Or(in.reports[m.ID], &report{}).LeftOut {
 			if u := c.Unrouted; u != nil {
-				apps = append(apps, UnroutedApp{Network: in.network.Name, Node: m.Name, Name: c.Name, Service: u.Service, Fix: u.fix(c.Name, m.Name, in.network.Name)})
+				apps = append(apps, UnroutedApp{Network: in.network.Name, Node: m.Name, Name: c.Name, Service: u.Service, Main: u.Main, Fix: u.fix(c.Name, m.Name, in.network.Name)})
 			}
 		}
 	}

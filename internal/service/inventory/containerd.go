@@ -7,11 +7,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 	"stellar.io/stellar/ipam"
@@ -38,7 +38,14 @@ func (s *scan) containerdContainers(ctx context.Context) (list []Container, err 
 		if err != nil {
 			return list, err
 		}
-		if c := fromContainerd(&record); record.Docker == nil && s.covers(c) {
+		if record.Docker != nil {
+			continue
+		}
+		c := fromContainerd(&record)
+		if c.Mode != "" {
+			s.sharing = append(s.sharing, c)
+		}
+		if s.covers(c) {
 			list = append(list, s.complete(c))
 		}
 	}
@@ -73,8 +80,8 @@ func fromContainerd(record *events.Container) Container {
 	// Only nerdctl's containers have this label. For other containers, Unmarshal fails and the list stays empty.
 	_ = json.Unmarshal([]byte(label(nerdctlstate.Networks)), &networks)
 	for _, network := range networks {
-		if owner, ok := strings.CutPrefix(network, "container:"); ok {
-			c.NetworkOf = owner
+		if mode := workload.NetworkMode(network); mode == workload.ModeHost || mode.Container() != "" {
+			c.Mode = mode
 		}
 	}
 	return c

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"strings"
@@ -78,6 +79,7 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 	for _, listed := range all {
 		c := s.fromDockerListing(listed)
 		s.inDocker = append(s.inDocker, s.networksOf(c, listed))
+		maps.Copy(s.dockerNames, c.DockerNetworks)
 		if !s.covers(c) {
 			c.Status = dockerStatus(listed, dockerstate.Details{}, time.Now())
 			s.outsiders = append(s.outsiders, c)
@@ -105,11 +107,8 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 // fromDockerListing converts an entry of Docker's container list to a Container. Status is left unset.
 func (s *scan) fromDockerListing(l dockerstate.Listed) Container {
 	c := Container{Key: events.Key{Namespace: dockerstate.Namespace, ID: l.ID}, Name: l.Name(), Image: l.Image, Created: time.Unix(l.Created, 0), Labels: l.Labels}
-	c.ImageID, c.UsesHost = l.ImageID, l.HostConfig.NetworkMode == "host"
+	c.ImageID, c.Mode = l.ImageID, l.HostConfig.NetworkMode
 	c.Project, c.Service = l.Compose()
-	if owner, ok := strings.CutPrefix(l.HostConfig.NetworkMode, "container:"); ok {
-		c.NetworkOf = owner
-	}
 	if declines(l.Labels[labels.Network]) {
 		return c
 	}

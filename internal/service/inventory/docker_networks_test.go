@@ -33,12 +33,16 @@ func TestVisibleToPeers(t *testing.T) {
 		{Name: "private-app-1", Project: "private", PlainNetworks: []string{"private_default"}},
 		{Name: "opted-out", OptedOut: true, PlainNetworks: []string{"diary_default"}},
 		{Name: "alone"},
+		{Name: "beside-proxy", NetworkMode: "container:proxy"},
+		{Name: "beside-alone", NetworkMode: "container:alone"},
+		{Name: "recorded-assistant", Container: "a1", NetworkMode: "host"},
+		{Name: "private-assistant", Container: "a2", NetworkMode: "host"},
 	}
 	var got []string
-	for _, c := range visibleToPeers(all, func(network string) bool { return network == "diary-default" }) {
+	for _, c := range visibleToPeers(all, []api.ServiceInstance{{Container: "a1"}}, func(network string) bool { return network == "diary-default" }) {
 		got = append(got, c.Name)
 	}
-	if diff := cmp.Diff([]string{"proxy", "diary-app-1", "diary-db-1"}, got); diff != "" {
+	if diff := cmp.Diff([]string{"proxy", "diary-app-1", "diary-db-1", "beside-proxy", "recorded-assistant"}, got); diff != "" {
 		t.Error(diff)
 	}
 }

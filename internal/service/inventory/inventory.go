@@ -19,6 +19,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/internal/service"
@@ -46,11 +47,12 @@ type Container struct {
 	// only if the project has no record, which would list its volumes.
 	Stateless bool
 
-	NetworkOf   string                // the ID of the container whose network namespace this sidecar shares
+	// Mode is the container's network mode. For nerdctl, it is set only if the container shares a network namespace.
+	Mode workload.NetworkMode
+
 	Networks    []string              // the container's Stellar networks, sorted; set even while it is stopped
 	Addresses   map[string]netip.Addr // the container's attached addresses, by Stellar network
 	Aliases     []string              // the container's DNS names besides Name and Service
-	UsesHost    bool                  // The container is a Docker container in the host's network namespace.
 	PlainEngine bool                  // The container is in a Docker or CNI network, but in no Stellar network.
 	// DockerAddresses holds the container's addresses in managed and connected Docker networks. It is keyed by the name
 	// of the Stellar network.
@@ -122,10 +124,14 @@ type scan struct {
 
 	outsiders []Container             // the containers that dockerContainers has skipped
 	inDocker  []api.ContainerNetworks // all containers that dockerContainers has listed
+	// sharing holds the containers of nerdctl that share a network namespace, whether or not the report covers them.
+	sharing     []Container
+	dockerNames map[string]string // Docker's name of each Stellar network in which dockerContainers has seen a container
 }
 
 func (inv *Inventory) newScan(p *service.Parts, match func(project string) bool) *scan {
 	s := &scan{Parts: p, match: match, projects: p.Networks.Projects(), endpoints: map[events.Key][]agent.Endpoint{}}
+	s.dockerNames = map[string]string{}
 	s.bridges, s.connections = p.Net.DockerBridges(), inv.connections()
 	for _, e := range p.Agent.Endpoints() {
 		key := events.Key{Namespace: dockerstate.PlainNamespace(e.Key.Namespace), ID: e.Key.ID}
@@ -137,7 +143,7 @@ func (inv *Inventory) newScan(p *service.Parts, match func(project string) bool)
 // covers reports whether a container belongs in the report.
 func (s *scan) covers(c Container) bool {
 	inNetwork := len(c.Networks) > 0 || len(s.endpoints[c.Key]) > 0
-	ownerInNetwork := len(s.endpoints[events.Key{Namespace: c.Namespace, ID: c.NetworkOf}]) > 0
+	ownerInNetwork := len(s.endpoints[c.mainKey()]) > 0
 	isStellars := inNetwork || ownerInNetwork || s.projects.Project(c.Project).Recorded
 	return isStellars && s.match(c.Project)
 }

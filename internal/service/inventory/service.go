@@ -37,6 +37,7 @@ type report struct {
 	items    []api.ServiceInstance
 	external []api.ExternalService
 	docker   []api.ContainerNetworks
+	networks []api.DockerNetworkName
 	err      error
 }
 
@@ -53,17 +54,19 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 	placements := slices.DeleteFunc(p.Networks.Placements(), func(pl api.Placement) bool { return !match(pl.Project) })
 	ownReport := func() (r report) {
 		var probing sync.WaitGroup
+		var external []api.ExternalService
 		if project == "" {
-			probing.Go(func() { r.external = externaladmin.List(ctx, p, inv.node) })
+			probing.Go(func() { external = externaladmin.List(ctx, p, inv.node) })
 		}
-		r.items, r.docker = inv.ownServices(ctx, p, match, placements)
+		r = inv.ownServices(ctx, p, match, placements)
 		probing.Wait()
+		r.external = external
 		return r
 	}
 	if _, forwarded := server.Forwarded(ctx); forwarded {
 		own := ownReport()
-		visible := visibleToPeers(own.docker, func(network string) bool { return hasNetwork(p, network) })
-		return api.ServiceList{Items: own.items, External: own.external, DockerContainers: visible}, nil
+		visible := visibleToPeers(own.docker, own.items, func(network string) bool { return hasNetwork(p, network) })
+		return api.ServiceList{Items: own.items, External: own.external, DockerContainers: visible, DockerNetworks: own.networks}, nil
 	}
 	if p.Removed() != nil {
 		// This node is no longer a member. Ignore the former peers, which its outdated replica may still list.
@@ -82,9 +85,9 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 }
 
 // ownServices lists this node's service instances in the matching compose projects. There is one item per container,
-// and a placeholder for each assigned service whose container was not found. It also returns all of
-// Docker's containers, whatever their project.
-func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match func(string) bool, placements []api.Placement) ([]api.ServiceInstance, []api.ContainerNetworks) {
+// and a placeholder for each assigned service whose container was not found. The report also has
+// Docker's containers and networks, whatever their project.
+func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match func(string) bool, placements []api.Placement) report {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
 	s := inv.newScan(p, match)
@@ -111,10 +114,12 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 	for i := range items {
 		items[i].Node, items[i].Local = inv.node, true
 	}
-	for i := range s.inDocker {
-		s.inDocker[i].Node, s.inDocker[i].Local = inv.node, true
+	all := slices.Concat(s.inDocker, s.sharedNamespaces(ctx))
+	s.markDetached(all)
+	for i := range all {
+		all[i].Node, all[i].Local = inv.node, true
 	}
-	return items, s.inDocker
+	return report{items: items, docker: all, networks: s.dockerNetworkNames(inv.node)}
 }
 
 // reasonOf returns the reason of a container's state, or else why the container is not ready.
@@ -188,12 +193,12 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project stri
 		return report{err: errNoAnswer}
 	}
 	list, err := c.Services(ctx, project)
-	return report{items: list.Items, external: list.External, docker: list.DockerContainers, err: err}
+	return report{items: list.Items, external: list.External, docker: list.DockerContainers, networks: list.DockerNetworks, err: err}
 }
 
 // joinReports merges this node's services and the peers' reports into one sorted list. It has no side effects.
 func joinReports(own report, reports map[string]report, placements []api.Placement) api.ServiceList {
-	list := api.ServiceList{Items: own.items, External: own.external, DockerContainers: own.docker}
+	list := api.ServiceList{Items: own.items, External: own.external, DockerContainers: own.docker, DockerNetworks: own.networks}
 	for node, r := range reports {
 		if r.err != nil {
 			list.Silent = append(list.Silent, api.SilentNode{Node: node, Error: r.err.Error()})
@@ -210,6 +215,10 @@ func joinReports(own report, reports map[string]report, placements []api.Placeme
 		for _, c := range r.docker {
 			c.Node, c.Local = node, false
 			list.DockerContainers = append(list.DockerContainers, c)
+		}
+		for _, n := range r.networks {
+			n.Node = node
+			list.DockerNetworks = append(list.DockerNetworks, n)
 		}
 	}
 	for _, p := range placements {

@@ -11,8 +11,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/project"
+	"stellar.io/stellar/internal/service/netmode"
 )
 
 // reasonNotStarted is the Status.Reason of a container that has no logs, because its program never ran.
@@ -115,12 +115,5 @@ func exitText(s api.ServiceInstance) string {
 // EngineCommand returns the docker or nerdctl command line that applies verb to the instance's container. The command
 // works in any directory.
 func EngineCommand(s api.ServiceInstance, verb string) string {
-	program := "nerdctl --namespace " + shellescape.Quote(s.Namespace)
-	switch s.Namespace {
-	case dockerstate.Namespace:
-		program = "docker"
-	case "default":
-		program = "nerdctl"
-	}
-	return program + " " + verb + " " + shellescape.Quote(s.Name)
+	return netmode.EngineCommand(s.Namespace, s.Name, verb)
 }

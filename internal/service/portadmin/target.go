@@ -1,6 +1,8 @@
 package portadmin
 
 import (
+	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -15,7 +17,7 @@ import (
 const hintExternal = "a LAN device, a program of a host or a container in host mode needs a name first: " +
 	"on its node, type `stellar service add NAME ADDRESS --network NETWORK --port PORTS`, with `host` as the ADDRESS of that machine"
 
-const hintConnect = "if it runs on plain Docker, type `stellar docker connect NETWORK` on its machine"
+const hintConnect = "if it runs in a Docker network that you or compose have created, type `stellar docker connect NETWORK` on its machine"
 
 // refuseUnknownTarget returns the error for a target name that matches no running container. If the name belongs to a
 // node or a DNS record, the error says so.
@@ -59,4 +61,31 @@ func refuseUnknownNode(s *ipam.State, name string) error {
 // externalName returns the name of the external service that a lease's owner, written as NAMESPACE/ID, stands for.
 func externalName(owner string) (name string, isExternal bool) {
 	return strings.CutPrefix(owner, external.Namespace+"/")
+}
+
+// refuseClient returns an error if a target is the name or the address of a laptop or a phone, or a DNS record with such an
+// address. `stellar service add` refuses those addresses too.
+func refuseClient(s *ipam.State, target string) error {
+	recorded := zone.RecordsNamed(s, target)
+	for client, lease := range s.Clients() {
+		isRecorded := slices.ContainsFunc(recorded, func(r zone.Record) bool { return r.Value() == lease.Addr.String() })
+		if client.Name == target || lease.Addr.String() == target || isRecorded {
+			return api.Errorf(api.CodeInvalid, "%s is a laptop or a phone, and a port leads only to a container or an external service", target).
+				WithHint(fmt.Sprintf("run a proxy for %s in a container of network %s, and forward the port to that container", lease.Addr, lease.Subnet.Network))
+		}
+	}
+	return nil
+}
+
+// refuseClusterAddress returns an error if a target is an address in the cluster's networks, which no external service may have.
+func refuseClusterAddress(s *ipam.State, target string) error {
+	address, _ := netip.ParseAddr(target) // A name yields the zero address.
+	if _, isInside := s.NetworkOf(address); !address.IsValid() || !isInside {
+		return nil
+	}
+	if err := refuseClient(s, target); err != nil {
+		return err
+	}
+	return api.Errorf(api.CodeInvalid, "the target %s is an address: type the name of a container or a service", target).
+		WithHint("`stellar dns ls` lists the names with their addresses")
 }

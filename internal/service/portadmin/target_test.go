@@ -46,3 +46,15 @@ func TestUnknownTargetGetsOneHint(t *testing.T) {
 		}
 	}
 }
+
+// TestAddressInTheCluster checks that an address which `stellar service add` refuses does not get the hint of that command.
+func TestAddressInTheCluster(t *testing.T) {
+	t.Parallel()
+	state := testCluster(t, nil).state
+	for target, isRefused := range map[string]bool{"10.1.0.2": true, "192.168.1.50": false, "photos": false} {
+		refusal, ok := errors.AsType[*api.Error](refuseClusterAddress(state, target))
+		if ok != isRefused || ok && strings.Contains(refusal.Hint, "service add") {
+			t.Errorf("%s: got %#v", target, refusal)
+		}
+	}
+}
