@@ -3,7 +3,6 @@ package portadmin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -57,7 +56,7 @@ func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.Po
 		}
 		f.Problem = problem(f, node, cause.Finding{Code: cause.PortSilent, Message: "node " + node + " has not applied the port yet", Mend: "on node " + node + ": stellar status"})
 		if err != nil { // the kernel goes on forwarding without an agent
-			f.Problem = problem(f, node, cause.Finding{Code: cause.AgentDown, Message: fmt.Sprintf("the agent of node %s does not answer", node), Mend: cause.FixPeerAgent(node)})
+			f.Problem = problem(f, node, service.SilentAgent(node, p.Monitored().ByName(node)))
 			f.Problem.Severity = api.SeverityWarning
 		}
 		return f

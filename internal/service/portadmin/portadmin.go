@@ -260,7 +260,7 @@ func (b *Backend) RemovePortForward(ctx context.Context, node, port string) (api
 	out := withWarning(Describe(f), remainingFinding(all, f))
 	if _, err := b.ask(ctx, p, f.Node, api.PortForwardQuery{Index: indexOf(p)}); err != nil {
 		out.Problem = problem(out, f.Node, cause.Finding{
-			Code: cause.AgentDown, Mend: cause.FixPeerAgent(f.Node),
+			Code: cause.AgentDown, Mend: service.SilentAgent(f.Node, p.Monitored().ByName(f.Node)).Mend,
 			Message: fmt.Sprintf("node %s has not confirmed that the port is closed: %v", f.Node, err),
 		})
 	}

@@ -112,7 +112,8 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, call func(*c
 	var report api.PublicView
 	c, err := p.Relay(ctx, node.ID, node.Address)
 	if err != nil {
-		return report, new(newGap(node.Name, cause.AgentDown, cause.FixPeerAgent(node.Name), "the agent of node %s does not answer", node.Name))
+		silent := service.SilentAgent(node.Name, p.Monitored().Of(node.ID))
+		return report, new(newGap(node.Name, silent.Code, silent.Mend, "%s", silent.Message))
 	}
 	if report, err = call(c, ctx); err != nil {
 		return api.PublicView{}, new(newGap(node.Name, cause.AgentDown, "on node "+node.Name+": stellar status", "node %s sent no report (%v)", node.Name, err))
