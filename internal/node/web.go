@@ -15,6 +15,7 @@ func (n *Node) Topology(context.Context) (t web.Topology, err error) {
 	p, err := n.ready()
 	if err == nil {
 		p.Store.View(func(s *ipam.State) { t = web.TopologyOf(s) })
+		t.Monitored = p.Monitored()
 	}
 	return t, err
 }

@@ -21,7 +21,8 @@ func newCached[T any](ttl time.Duration, ask func(context.Context) (T, error)) *
 	return &cached[T]{ttl: ttl, ask: ask, lock: make(chan struct{}, 1)}
 }
 
-// get returns what must not be changed.
+// get returns what must not be changed. Canceling ctx does not cancel a question to the source. The browser aborts its
+// requests when it leaves a view, and the source would then report healthy nodes as silent to all later callers.
 func (c *cached[T]) get(ctx context.Context) (T, error) {
 	var none T
 	select {
@@ -33,6 +34,8 @@ func (c *cached[T]) get(ctx context.Context) (T, error) {
 	if time.Now().Before(c.until) {
 		return c.value, nil
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
+	defer cancel()
 	v, err := c.ask(ctx)
 	if err != nil {
 		return none, err

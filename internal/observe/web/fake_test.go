@@ -30,6 +30,7 @@ type fake struct {
 	names     []zone.Entry
 	forwards  []api.PortForward
 	services  api.ServiceList
+	replicas  []api.ServiceInstance
 	public    api.PublicView
 	replies   map[string][]api.Endpoint // of PeerEndpoints, by node id
 	hanging   map[string]bool           // by node id
@@ -105,6 +106,7 @@ func (f *fake) RaftStats(context.Context) (api.RaftStats, error) {
 func (f *fake) Endpoint(_ context.Context, ref api.EndpointRef) (api.EndpointDetail, error) {
 	unlock, err := f.ask("Endpoint")
 	defer unlock()
+	ref.Network = "" // Each container has one endpoint.
 	for _, e := range f.endpoints {
 		if err == nil && e.Ref() == ref {
 			return api.EndpointDetail{

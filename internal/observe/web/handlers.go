@@ -36,12 +36,13 @@ type summary struct {
 	Free      int            `json:"free"`
 	Cooling   int            `json:"cooling"`
 	Endpoints map[string]int `json:"endpoints"` // state → number
+	Machines  findingList    `json:"machines"`  // why machines do not answer
 	// Problem is why the numbers are missing, e.g. that there is no cluster yet.
 	Problem *problem `json:"problem"`
 }
 
 func (s *Server) summary(ctx context.Context, _ url.Values) (summary, error) {
-	out := summary{Checks: []api.Check{}, Nodes: map[string]int{}, Dead: map[string]int{}, Endpoints: map[string]int{}}
+	out := summary{Checks: []api.Check{}, Nodes: map[string]int{}, Dead: map[string]int{}, Endpoints: map[string]int{}, Machines: listFindings(nil)}
 	report, err := s.views.status.get(ctx)
 	if err != nil {
 		return out, err
@@ -66,14 +67,15 @@ func (s *Server) summary(ctx context.Context, _ url.Values) (summary, error) {
 			out.Used, out.Free, out.Cooling = out.Used+row.Used, out.Free+row.Free, out.Cooling+row.Cooling
 		}
 	}
-	nodes, err := s.views.nodes.get(ctx)
+	machines, err := s.views.machines.get(ctx)
 	if err != nil {
 		out.Problem = problemOf(err)
 		return out, nil
 	}
-	for _, n := range nodes {
-		if n.Machine == string(monitor.Dead) {
-			out.Dead[n.Status]++
+	out.Machines = listFindings(machines.findings())
+	for _, m := range machines.all {
+		if m.Machine == string(monitor.Dead) {
+			out.Dead[m.Status]++
 		}
 	}
 	endpoints, err := s.views.endpoints.get(ctx)
@@ -108,8 +110,10 @@ func serveTable[T any](view *cached[[]T], l listing[T]) http.HandlerFunc {
 // endpointRow is an endpoint with the name under which the page lists it.
 type endpointRow struct {
 	api.Endpoint
+	Key   string `json:"key"` // see keysOf
 	Label string `json:"label"`
-	Down  bool   `json:"down"` // its machine is
+	Down  bool   `json:"down"`  // its machine is
+	Local bool   `json:"local"` // it belongs to this node
 }
 
 type endpointPage struct {
@@ -125,15 +129,39 @@ func (s *Server) endpoints(ctx context.Context, query url.Values) (endpointPage,
 	}
 	p, err := endpointListing.of(v.rows, query)
 	out := endpointPage{page: p, coverage: v.coverage, Items: make([]endpointRow, len(p.Items))}
+	keys := keysOf(p.Items, v.rows)
 	for i, e := range p.Items {
-		out.Items[i] = endpointRow{e, containerName(e), v.down[e.Node]}
+		out.Items[i] = endpointRow{Endpoint: e, Key: keys[i], Label: containerName(e), Down: v.down[e.Node], Local: e.Node == v.self}
 	}
 	return out, err
 }
 
+// keysOf returns the key by which the page keeps each listed endpoint's details open. An endpoint has no interface while
+// its container is stopped, so a key names the network and the interface only if the container has several endpoints.
+func keysOf(listed, all []api.Endpoint) []string {
+	containerOf := func(e api.Endpoint) [3]string { return [3]string{e.Node, e.Namespace, e.Container} }
+	endpoints := make(map[[3]string]int, len(listed))
+	for _, e := range listed {
+		endpoints[containerOf(e)] = 0
+	}
+	for _, e := range all {
+		if _, isListed := endpoints[containerOf(e)]; isListed {
+			endpoints[containerOf(e)]++
+		}
+	}
+	keys := make([]string, len(listed))
+	for i, e := range listed {
+		keys[i] = e.Node + "/" + e.Namespace + "/" + e.Container
+		if endpoints[containerOf(e)] > 1 {
+			keys[i] += "/" + e.Network + "/" + e.Ifname
+		}
+	}
+	return keys
+}
+
 // endpoint is all about one endpoint of this node.
 func (s *Server) endpoint(ctx context.Context, v url.Values) (api.EndpointDetail, error) {
-	return s.src.Endpoint(ctx, api.EndpointRef{Namespace: v.Get("namespace"), Container: v.Get("container"), Ifname: v.Get("ifname")})
+	return s.src.Endpoint(ctx, api.EndpointRef{Namespace: v.Get("namespace"), Container: v.Get("container"), Network: v.Get("network"), Ifname: v.Get("ifname")})
 }
 
 type routePage struct {

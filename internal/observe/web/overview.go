@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"net/url"
+	"slices"
 	"sync"
 
 	"stellar.io/stellar/api"
@@ -21,14 +22,31 @@ type overview struct {
 }
 
 type serviceCounts struct {
-	Total   int      `json:"total"`   // Replicas count once.
-	Failing int      `json:"failing"` // the services with a problem, and the external services that do not answer
-	Silent  int      `json:"silent"`  // the nodes that have not reported their services
-	Problem *problem `json:"problem"`
+	Total    int         `json:"total"`   // Replicas count once.
+	Failing  int         `json:"failing"` // the services with a problem, and the external services that do not answer
+	Silent   int         `json:"silent"`  // the nodes that have not reported their services
+	Findings findingList `json:"findings"`
+	Problem  *problem    `json:"problem"`
+}
+
+// findingList holds the first maxProblemsListed findings, and the number of all.
+type findingList struct {
+	Items []api.CheckFinding `json:"items"`
+	Count int                `json:"count"`
+}
+
+func listFindings(all []api.CheckFinding) findingList {
+	return findingList{Items: firstOf(all, maxProblemsListed), Count: len(all)}
+}
+
+// publicPort is a public port with the problem that `stellar port ls` shows for it.
+type publicPort struct {
+	api.PublicPort
+	Problem *api.CheckFinding `json:"problem,omitempty"`
 }
 
 type publicPart struct {
-	Items    []api.PublicPort   `json:"items"` // up to maxPublicListed
+	Items    []publicPort       `json:"items"` // up to maxPublicListed
 	Total    int                `json:"total"`
 	Gaps     []api.CheckFinding `json:"gaps"` // up to maxProblemsListed
 	GapCount int                `json:"gapCount"`
@@ -40,17 +58,32 @@ type publicPart struct {
 }
 
 type forwardCounts struct {
-	Failing int      `json:"failing"`
-	Problem *problem `json:"problem"`
+	Findings findingList `json:"findings"`
+	Problem  *problem    `json:"problem"`
 }
 
 func (s *Server) overview(ctx context.Context, _ url.Values) (out overview, _ error) {
+	var forwards []api.PortForward
 	var parts sync.WaitGroup
 	parts.Go(func() { out.Services = countServices(s.views.services.get(ctx)) })
 	parts.Go(func() { out.Public = describePublic(s.views.public.get(ctx)) })
-	parts.Go(func() { out.Forwards = countForwards(s.views.unprobedForwards.get(ctx)) })
+	parts.Go(func() {
+		var err error
+		forwards, err = s.views.overviewForwards.get(ctx)
+		out.Forwards = forwardCounts{Findings: listFindings(portFindings(forwards)), Problem: problemOf(err)}
+	})
 	parts.Wait()
+	markFailing(out.Public.Items, forwards)
 	return out, nil
+}
+
+func markFailing(ports []publicPort, forwards []api.PortForward) {
+	for i, port := range ports {
+		j := slices.IndexFunc(forwards, func(f api.PortForward) bool { return f.Node == port.Node && f.PublishedPort == port.PublishedPort })
+		if j >= 0 && port.Kind == api.PublicForwarded {
+			ports[i].Problem = forwards[j].Problem
+		}
+	}
 }
 
 func countServices(list api.ServiceList, err error) serviceCounts {
@@ -59,14 +92,16 @@ func countServices(list api.ServiceList, err error) serviceCounts {
 		key := [2]string{instance.Project, instance.Service}
 		failing[key] = failing[key] || instance.Problem != nil
 	}
-	counts := serviceCounts{Total: len(failing) + len(list.External), Silent: len(list.Silent), Problem: problemOf(err)}
+	counts := serviceCounts{
+		Total: len(failing) + len(list.External), Silent: len(list.Silent), Findings: listFindings(serviceFindings(list)), Problem: problemOf(err),
+	}
 	for _, fails := range failing {
 		if fails {
 			counts.Failing++
 		}
 	}
 	for _, s := range list.External {
-		if s.State != api.ExternalAnswering && s.State != api.ExternalUnknown {
+		if isFailing(s) {
 			counts.Failing++
 		}
 	}
@@ -80,20 +115,14 @@ func describePublic(view api.PublicView, err error) publicPart {
 			unlisted = append(unlisted, n.Name)
 		}
 	}
+	items := []publicPort{}
+	for _, port := range firstOf(view.Items, maxPublicListed) {
+		items = append(items, publicPort{PublicPort: port})
+	}
 	return publicPart{
-		Items: firstOf(view.Items, maxPublicListed), Total: len(view.Items), Gaps: firstOf(view.Gaps, maxProblemsListed), GapCount: len(view.Gaps),
+		Items: items, Total: len(view.Items), Gaps: firstOf(view.Gaps, maxProblemsListed), GapCount: len(view.Gaps),
 		Unlisted: firstOf(unlisted, maxSilentListed), UnlistedCount: len(unlisted), Unseen: publicports.Unseen(view), Problem: problemOf(err),
 	}
-}
-
-func countForwards(all []api.PortForward, err error) forwardCounts {
-	counts := forwardCounts{Problem: problemOf(err)}
-	for _, f := range all {
-		if f.Problem != nil {
-			counts.Failing++
-		}
-	}
-	return counts
 }
 
 // firstOf returns a copy of a list's first items. The result is never nil, so its JSON is a list.

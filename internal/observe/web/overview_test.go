@@ -5,8 +5,11 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/observe/web"
 )
 
 func (f *fake) PublicPorts(context.Context) (api.PublicView, error) {
@@ -40,7 +43,7 @@ type overviewAnswer struct {
 		Total, Failing, Silent int
 		Problem                *struct{ Message string }
 	}
-	Forwards struct{ Failing int }
+	Forwards struct{ Findings struct{ Count int } }
 	Public   struct {
 		Items    []api.PublicPort
 		Total    int
@@ -65,9 +68,44 @@ func TestOverviewCounts(t *testing.T) {
 
 	got := get[overviewAnswer](t, handler(t, f), "/api/overview")
 	wantEqual(t, "services: total, failing, silent nodes", []int{got.Services.Total, got.Services.Failing, got.Services.Silent}, []int{6, 2, 1})
-	wantEqual(t, "failing forwarded ports", got.Forwards.Failing, 1)
+	wantEqual(t, "failing forwarded ports", got.Forwards.Findings.Count, 1)
 	wantEqual(t, "public ports: listed, total", []int{len(got.Public.Items), got.Public.Total}, []int{50, 100})
 	wantEqual(t, "nodes without a public address", got.Public.Unlisted, []string{"home"})
+}
+
+// firewalledPorts is a source whose forwarded ports fail only under a probe.
+type firewalledPorts struct {
+	*fake
+	probes int
+}
+
+func (s *firewalledPorts) PortForwards(_ context.Context, q api.PortForwardQuery) ([]api.PortForward, error) {
+	ports := slices.Clone(s.forwards)
+	if q.Probe {
+		s.probes++
+		ports[0].Problem = &api.CheckFinding{Message: "a firewall drops it"}
+	}
+	return ports, nil
+}
+
+func TestOverviewProbesSparingly(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		src := &firewalledPorts{fake: cluster(3, 0)}
+		src.forwards = []api.PortForward{{Target: "app"}}
+		h := web.New(src, token, nil).Handler(t.Context())
+		wantAfter := func(pause time.Duration, probes int) {
+			t.Helper()
+			time.Sleep(pause)
+			got := get[overviewAnswer](t, h, "/api/overview")
+			wantEqual(t, "failing ports and probes", []int{got.Forwards.Findings.Count, src.probes}, []int{1, probes})
+		}
+		wantAfter(0, 1)
+		wantAfter(30*time.Second, 1)
+		wantAfter(30*time.Second, 2)
+		src.forwards[0].TargetNode = "home"
+		wantAfter(5*time.Second, 3)
+	})
 }
 
 // A part that fails must not look like a count of zero, and must not hide the other parts.

@@ -44,7 +44,7 @@ func TestPageOverview(t *testing.T) {
 	f.set(func() {
 		f.public.Gaps = []api.CheckFinding{{Message: "the agent of node attic does not answer", Mend: "on node attic: stellar status"}}
 	})
-	p.Until(timeout, "the gap is shown", `document.querySelector(".problems")?.innerText.includes("node attic does not answer")`)
+	p.Until(timeout, "the gap is shown", has("[aria-labelledby=public-title] .problems", "node attic does not answer"))
 	wantEqual(t, "the tile of an incomplete list", textsOf(p, ".summary .figure")[2], "Public ports ≥ 5 the list is incomplete")
 	p.Until(timeout, "the closed list stays closed, and keeps the focus", `document.activeElement.matches(".public details:not([open]) summary")`)
 	for _, found := range slices.Concat(wrong(p, contrastOfText), wrong(p, sticksOut)) {

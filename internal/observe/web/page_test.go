@@ -316,7 +316,7 @@ func TestPageStates(t *testing.T) {
 		t.Error(problem)
 	}
 	p.Save(filepath.Join(pictures, "empty.png"), chromedp.CaptureScreenshot())
-	for view, want := range map[string]string{"services": "No compose projects", "routes": "No routes yet", "networks": "No grants", "names": "No names yet", "ports": "No published or forwarded ports"} {
+	for view, want := range map[string]string{"services": "No services yet", "routes": "No routes yet", "networks": "No grants", "names": "No names yet", "ports": "No published or forwarded ports"} {
 		p.Eval(`location.hash = "#/`+view+`"`, nil)
 		p.Until(timeout, view+" is empty", says(want))
 	}

@@ -170,6 +170,7 @@ type coverage struct {
 type endpointView struct {
 	rows []api.Endpoint
 	down map[string]bool // by node name
+	self string          // this node's name
 	coverage
 }
 

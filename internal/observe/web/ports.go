@@ -85,7 +85,7 @@ func (s *Server) ports(ctx context.Context, query url.Values) (portPage, error) 
 	for _, f := range forwarded {
 		rows = append(rows, portRow{
 			PublishedPort: f.PublishedPort, Node: f.Node, NAT: nat[f.Node], Container: f.Target, Network: f.Network, Address: f.Address,
-			Clients: clientsOf(f.PublishedPort, f.AllowFrom), AllowFrom: f.AllowFrom, Target: &forwardTarget{f.TargetNode, f.Problem},
+			Clients: clientsOf(f.PublishedPort, f.AllowFrom), AllowFrom: f.AllowFrom, Target: &forwardTarget{f.TargetNode, problemOfPort(f)},
 		})
 	}
 	p, err := portListing.of(rows, query)

@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/url"
 	"slices"
 
@@ -25,6 +26,41 @@ type serviceRow struct {
 	External *api.ExternalService `json:"external,omitempty"`
 }
 
+// isLabelled reports whether the row is a container with the label stellar.io/service.
+func (r serviceRow) isLabelled() bool { return r.Project == "" && r.External == nil }
+
+// listServices returns what `stellar service ls` lists, and the containers with the label stellar.io/service.
+func listServices(ctx context.Context, src Source) (api.ServiceList, error) {
+	list, err := src.Services(ctx, "")
+	if err != nil {
+		return api.ServiceList{}, err
+	}
+	replicas, err := src.Replicas(ctx)
+	list.Items = slices.Concat(list.Items, replicas)
+	return list, err
+}
+
+func isFailing(s api.ExternalService) bool {
+	return s.State != api.ExternalAnswering && s.State != api.ExternalUnknown
+}
+
+func serviceFindings(list api.ServiceList) (findings []api.CheckFinding) {
+	for _, instance := range list.Items {
+		if instance.Problem != nil {
+			findings = append(findings, *instance.Problem)
+		}
+	}
+	for _, s := range list.External {
+		if isFailing(s) {
+			findings = append(findings, api.CheckFinding{
+				Node: s.Node, Severity: api.SeverityError, Mend: "on node " + s.Node + ", this names the cause: stellar check",
+				Message: fmt.Sprintf("external service %s on %s: %s", s.Name, s.Node, cmp.Or(s.Reason, string(s.State))),
+			})
+		}
+	}
+	return findings
+}
+
 func serviceRows(list api.ServiceList) (rows []serviceRow) {
 	for _, instance := range list.Items {
 		rows = append(rows, serviceRow{ServiceInstance: instance})
@@ -37,7 +73,7 @@ func serviceRows(list api.ServiceList) (rows []serviceRow) {
 	return rows
 }
 
-// maxProblemsListed is the maximum number of problems shown above the services table.
+// maxProblemsListed is the maximum number of problems in one list.
 const maxProblemsListed = 10
 
 // services returns the requested page of the services table. Only this handler and the overview ask the other nodes for
@@ -47,20 +83,40 @@ func (s *Server) services(ctx context.Context, query url.Values) (servicePage, e
 	if err != nil {
 		return servicePage{}, err
 	}
-	out := servicePage{Problems: []api.CheckFinding{}}
+	var out servicePage
 	out.SilentCount = len(list.Silent)
 	out.Silent = append([]api.SilentNode{}, list.Silent[:min(out.SilentCount, maxSilentListed)]...)
-	for _, instance := range list.Items {
-		if instance.Problem == nil {
-			continue
-		}
-		out.ProblemCount++
-		if out.ProblemCount <= maxProblemsListed {
-			out.Problems = append(out.Problems, *instance.Problem)
+	findings := serviceFindings(list)
+	out.Problems, out.ProblemCount = firstOf(findings, maxProblemsListed), len(findings)
+	rows := serviceRows(list)
+	if err := s.addPublishedPorts(ctx, rows); err != nil {
+		return servicePage{}, err
+	}
+	out.page, err = serviceListing.of(rows, query)
+	return out, err
+}
+
+// addPublishedPorts completes the rows of labelled containers, because only a container's own node knows its ports.
+func (s *Server) addPublishedPorts(ctx context.Context, rows []serviceRow) error {
+	if !slices.ContainsFunc(rows, serviceRow.isLabelled) {
+		return nil
+	}
+	endpoints, err := s.views.details.get(ctx)
+	if err != nil {
+		return err
+	}
+	type key struct{ node, namespace, container string }
+	ports := map[key][]api.PublishedPort{}
+	for _, e := range endpoints.rows {
+		k := key{e.Node, e.Namespace, e.Container}
+		ports[k] = append(ports[k], e.Ports...)
+	}
+	for i, row := range rows {
+		if row.isLabelled() {
+			rows[i].PublishedPorts = ports[key{row.Node, row.Namespace, row.Container}]
 		}
 	}
-	out.page, err = serviceListing.of(serviceRows(list), query)
-	return out, err
+	return nil
 }
 
 var serviceListing = listing[serviceRow]{
@@ -74,10 +130,10 @@ var serviceListing = listing[serviceRow]{
 	},
 }
 
-// withinProject orders instances by project, and then by a key.
+// withinProject orders instances by project, and then by a key. External services and labelled containers come first.
 func withinProject(key func(serviceRow) string) func(a, b serviceRow) int {
 	return func(a, b serviceRow) int {
-		return cmp.Or(cmp.Compare(a.Project, b.Project), natural(key(a), key(b)))
+		return cmp.Or(cmp.Compare(a.Project, b.Project), trueFirst(a.External != nil, b.External != nil), natural(key(a), key(b)))
 	}
 }
 

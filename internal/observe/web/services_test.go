@@ -16,6 +16,10 @@ func (f *fake) Services(context.Context, string) (api.ServiceList, error) {
 	return answerOf(f, "Services", func() api.ServiceList { return f.services })
 }
 
+func (f *fake) Replicas(context.Context) ([]api.ServiceInstance, error) {
+	return answerOf(f, "Replicas", func() []api.ServiceInstance { return slices.Clone(f.replicas) })
+}
+
 // serviceRequests returns how often the page's server has asked for services.
 func (f *fake) serviceRequests() (n int) {
 	f.set(func() { n = f.asked["Services"] })
@@ -135,6 +139,16 @@ func TestExternalServices(t *testing.T) {
 	} {
 		wantEqual(t, query, get[servicePage](t, h, "/api/services?"+query).column("service", "state"), want)
 	}
+}
+
+func TestLabelledServices(t *testing.T) {
+	t.Parallel()
+	f := cluster(3, 1)
+	f.services = api.ServiceList{External: sampleExternalServices()}
+	f.replicas = []api.ServiceInstance{{Service: "api", Node: "alpha", Namespace: "default", Container: "web-00000", State: "ready"}}
+	h := handler(t, f)
+	wantEqual(t, "rows", get[servicePage](t, h, "/api/services").column("service"), []string{"nas", "printer", "api"})
+	wantEqual(t, "a search for the published port", get[servicePage](t, h, "/api/services?q=8000").column("service"), []string{"api"})
 }
 
 func sampleExternalServices() []api.ExternalService {

@@ -23,7 +23,8 @@ const (
 	// costs one write per moment, not one per event.
 	gather = 200 * time.Millisecond
 	// heartbeat tells a page that the agent is still there, and what time it is.
-	heartbeat = 10 * time.Second
+	// The page is out of date after three missing heartbeats; see link.js.
+	heartbeat = 2 * time.Second
 )
 
 // mailbox collects events for one page.

@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -20,11 +21,13 @@ const (
 	maxLinkedSites = 8
 )
 
-// Topology is the part of the replicated state that decides the paths between nodes.
+// Topology is the part of the replicated state that decides the paths between nodes, and this node's probes of them.
 type Topology struct {
 	Policy  routes.Policy
 	Relay   string            // the ID of the relay node, if any
 	Members map[string]Member // by node id
+
+	Monitored monitor.Snapshot
 }
 
 // Member describes one node in a Topology.
@@ -34,7 +37,7 @@ type Member struct {
 	Clients []string   // the names of the node's WireGuard clients
 }
 
-// TopologyOf returns the topology in s. The result shares no memory with s.
+// TopologyOf returns the topology in s, without Monitored. The result shares no memory with s.
 func TopologyOf(s *ipam.State) Topology {
 	t := Topology{Policy: routes.PolicyOf(s), Relay: s.Setting(ipam.SettingRelay), Members: map[string]Member{}}
 	clients := map[ipam.NodeID][]string{}
@@ -54,12 +57,13 @@ func TopologyOf(s *ipam.State) Topology {
 // Machine, RoundTripMs and LastAnswerMs are always measured from the local node.
 type machine struct {
 	api.Node
-	Self    bool       `json:"self"`
-	NAT     bool       `json:"nat"`
-	Relay   bool       `json:"relay"`
-	Router  netip.Addr `json:"router,omitzero"`
-	Clients []string   `json:"clients,omitempty"`
-	Why     string     `json:"why,omitempty"`
+	Self    bool              `json:"self"`
+	NAT     bool              `json:"nat"`
+	Relay   bool              `json:"relay"`
+	Router  netip.Addr        `json:"router,omitzero"`
+	Clients []string          `json:"clients,omitempty"`
+	Why     string            `json:"why,omitempty"`
+	Problem *api.CheckFinding `json:"problem,omitempty"`
 
 	side routes.Side
 }
@@ -67,6 +71,25 @@ type machine struct {
 // isDown reports whether a node's machine is down. A lost node counts as down unless its machine answers probes.
 func isDown(n api.Node) bool {
 	return n.Machine == string(monitor.Dead) || n.Status == api.NodeLost && n.Machine != string(monitor.Alive)
+}
+
+// problemOfNode returns why another node does not answer, or nil if it answers. The checks cover the local node.
+func problemOfNode(n api.Node, peer monitor.Peer) *api.CheckFinding {
+	isSilent := n.Status == api.NodeLost || n.Status == api.NodeUnknown && peer.RelayDown
+	switch {
+	case n.Self:
+		return nil
+	case isSilent:
+		found := service.SilentAgent(n.Name, peer)
+		severity := api.SeverityError
+		if peer.State == monitor.Alive {
+			severity = api.SeverityWarning // Its containers keep their networks.
+		}
+		return &api.CheckFinding{Node: n.Name, Code: found.Code, Severity: severity, Message: found.Message, Mend: found.Mend}
+	case n.Machine == string(monitor.Dead):
+		return &api.CheckFinding{Node: n.Name, Severity: api.SeverityError, Message: "node " + n.Name + " answers no probes of this node", Mend: "this names the cause: stellar check"}
+	}
+	return nil
 }
 
 func (m machine) down() bool { return isDown(m.Node) }
@@ -96,6 +119,7 @@ func listMachines(ctx context.Context, src Source, nodes *cached[[]api.Node]) (m
 		m := machine{
 			Node: n, Self: n.Self, NAT: member.Side.Hidden, Relay: t.Policy.Relay && n.ID == t.Relay,
 			Router: member.Router, Clients: member.Clients, side: member.Side,
+			Problem: problemOfNode(n, t.Monitored.Of(ipam.NodeID(n.ID))),
 		}
 		if m.Relay {
 			v.relay = m.Name
@@ -104,6 +128,15 @@ func listMachines(ctx context.Context, src Source, nodes *cached[[]api.Node]) (m
 	}
 	slices.SortFunc(v.all, func(a, b machine) int { return natural(a.Name, b.Name) })
 	return v, nil
+}
+
+func (v machineView) findings() (all []api.CheckFinding) {
+	for _, m := range v.all {
+		if m.Problem != nil {
+			all = append(all, *m.Problem)
+		}
+	}
+	return all
 }
 
 // between returns the path that container traffic takes between two machines, and the reason for that path. Both

@@ -32,8 +32,7 @@ type views struct {
 	public    *cached[api.PublicView]
 	peers     peerCache
 
-	// unprobedForwards serves the first screen, which may stay open for days and so sends no probes.
-	unprobedForwards *cached[[]api.PortForward]
+	overviewForwards *cached[[]api.PortForward] // with fewer probes than forwards
 }
 
 func newViews(src Source) *views {
@@ -47,26 +46,14 @@ func newViews(src Source) *views {
 	v.forwards = newCached(peerInterval, func(ctx context.Context) ([]api.PortForward, error) {
 		return src.PortForwards(ctx, api.PortForwardQuery{Probe: true})
 	})
-	v.unprobedForwards = askingPeers(func(ctx context.Context) ([]api.PortForward, error) {
-		return src.PortForwards(ctx, api.PortForwardQuery{})
-	})
-	v.services = askingPeers(func(ctx context.Context) (api.ServiceList, error) { return src.Services(ctx, "") })
-	v.public = askingPeers(src.PublicPorts)
+	v.overviewForwards = newCached(peerInterval, (&sparingProber{src: src}).list)
+	v.services = newCached(peerInterval, func(ctx context.Context) (api.ServiceList, error) { return listServices(ctx, src) })
+	v.public = newCached(peerInterval, src.PublicPorts)
 	v.networks = newCached(viewTTL, func(ctx context.Context) (networkView, error) { return v.listNetworks(ctx, src) })
 	v.names = newCached(viewTTL, func(ctx context.Context) ([]nameRow, error) { return listNames(ctx, src) })
 	v.routes = newCached(viewTTL, func(ctx context.Context) (routeView, error) { return lookAtRoutes(ctx, src) })
 	v.raft = newCached(viewTTL, func(ctx context.Context) (raftView, error) { return lookAtRaft(ctx, src) })
 	return v
-}
-
-// askingPeers caches a question to all nodes, and ignores the cancellation of its context. The browser aborts its pending
-// requests when it refreshes or leaves a view. If that canceled the question, healthy nodes would be cached as unreachable.
-func askingPeers[T any](ask func(context.Context) (T, error)) *cached[T] {
-	return newCached(peerInterval, func(ctx context.Context) (T, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
-		defer cancel()
-		return ask(ctx)
-	})
 }
 
 func (v *views) listEndpoints(ctx context.Context) (endpointView, error) {
@@ -82,6 +69,9 @@ func (v *views) listEndpoints(ctx context.Context) (endpointView, error) {
 	merged := mergeEndpoints(replicated, replies)
 	for _, n := range nodes {
 		merged.down[n.Name] = isDown(n)
+		if n.Self {
+			merged.self = n.Name
+		}
 	}
 	return merged, nil
 }

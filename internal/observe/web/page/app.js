@@ -1,7 +1,9 @@
 // What is around the views: which one is open, the figures on top, whether the agent
 // is there, and when to ask it again.
-import { h, text, plural, chip, printable, span, grow, keepFocus } from './dom.js';
-import { link, ask, takeToken, useToken, Problem } from './link.js';
+import { h, text, plural, chip, printable, span, grow, update } from './dom.js';
+import { link, ask, hasToken, takeToken, useToken, Problem, MAX_SILENCE } from './link.js';
+import { Place } from './place.js';
+import { fix } from './problems.js';
 import { figures } from './figures.js';
 import { machinesView } from './machines.js';
 import { servicesView } from './services.js';
@@ -20,63 +22,88 @@ const views = {
 };
 const PERIOD = 5000; // between questions while nothing happens
 const SOON = 2000; // after an event; many come at once
+const NO_ANSWER = 'The agent does not answer.';
 
 const $ = (id) => document.getElementById(id);
 const main = $('main');
 let summary = null;
 let overview = null; // what all nodes have answered for the first screen
+let place = null;
 let view = null;
 let answered = Date.now(); // when the agent last did
+let trouble = ''; // why the summary is old, even if heartbeats arrive
 
-const top = h('section', { class: 'summary', 'aria-label': 'This node and its cluster' });
+const tiles = h('div', { class: 'tile-row' });
+const [healthLine, checks] = [h('summary', {}), h('ul', { class: 'checks' })];
+const top = h('section', { class: 'summary', 'aria-label': 'This node and its cluster', hidden: true }, tiles, h('details', { class: 'health' }, healthLine, checks));
 const stage = h('div', { class: 'stage' });
 
 const app = {
-  node: () => summary?.node,
   setOverview(data) {
     overview = data;
     showTop();
   },
 };
 
-function open() {
-  const [path, query] = location.hash.replace(/^#\/?/, '').split('?');
-  const name = Object.hasOwn(views, path) ? path : 'machines';
+// oneAtATime returns a function that runs task. While task runs, a call only waits for that run.
+function oneAtATime(task) {
+  let running = null;
+  return () => (running ??= task().finally(() => { running = null; }));
+}
+
+let refreshView = null;
+
+function leave() {
   view?.leave();
-  view = views[name](app, new URLSearchParams(query));
+  place?.leave();
+}
+
+function open() {
+  leave();
+  place = new Place(Object.keys(views));
+  view = views[place.view](app, place);
+  refreshView = oneAtATime(view.refresh);
   document.title = `${view.title} · Stellar${summary ? ' · ' + printable(summary.node) : ''}`;
   for (const a of document.querySelectorAll('nav.views a')) {
-    if (a.hash === `#/${name}`) a.setAttribute('aria-current', 'page');
+    if (a.hash === `#/${place.view}`) a.setAttribute('aria-current', 'page');
     else a.removeAttribute('aria-current');
   }
-  main.dataset.view = name;
+  main.dataset.view = place.view;
   overview = null;
   showTop();
   stage.replaceChildren(view.el);
-  if (link.state !== 'denied') view.refresh();
+  place.trackScroll();
+  if (link.state !== 'denied') refreshView();
 }
 
-function health(s) {
+function showHealth(s) {
   const bad = s.checks.filter((c) => c.state !== 'OK');
   const words = bad.length === 0 ? 'All checks of this node pass' : `${plural(bad.length, 'finding')} on this node: ${bad.map((c) => c.name).join(', ')}`;
-  const open = top.querySelector('details')?.open ?? false;
-  return h('details', { class: 'health', open },
-    h('summary', {}, chip(s.state, s.state === 'ERR' ? 'Error' : s.state === 'WARN' ? 'Warning' : 'Healthy'), h('span', {}, printable(words))),
-    h('ul', { class: 'checks' }, s.checks.map((c) => h('li', {}, chip(c.state, c.name), h('span', {}, text(c.reason || 'OK'))))));
+  update(healthLine, [chip(s.state, s.state === 'ERR' ? 'Error' : s.state === 'WARN' ? 'Warning' : 'Healthy'), h('span', {}, printable(words))]);
+  update(checks, s.checks.map((c) => h('li', {}, chip(c.state, c.name), h('div', {}, text(c.problem || c.reason || 'OK'), fix(c.fix)))));
 }
 
 // showTop draws the open view's tiles and this node's health.
 function showTop() {
   if (!summary) return;
-  const focused = top.querySelector('summary') === document.activeElement;
-  keepFocus(top, () => top.replaceChildren(...[figures(main.dataset.view, summary, overview), health(summary)].filter(Boolean)));
-  if (focused) top.querySelector('summary').focus();
+  top.hidden = false;
+  update(tiles, [figures(place.view, summary, overview)]);
+  showHealth(summary);
+  view.showProblems?.(summary);
 }
 
-async function summarize() {
+function setTrouble(words) {
+  if (words === trouble) return;
+  trouble = words;
+  showLink();
+}
+
+const summarize = oneAtATime(async () => {
+  const overdue = setTimeout(() => setTrouble(NO_ANSWER), MAX_SILENCE);
   try {
     const { data, changed } = await ask('/api/summary');
     answered = Date.now();
+    setTrouble('');
     if (!changed && summary) return;
     const first = !summary;
     summary = data;
@@ -87,17 +114,21 @@ async function summarize() {
   } catch (e) {
     if (!(e instanceof Problem)) throw e;
     if (e.denied) denied();
+    else if (e.code !== 'denied') setTrouble(['gone', 'timeout'].includes(e.code) ? NO_ANSWER : `The agent reports: ${printable(e.message)}.`);
+  } finally {
+    clearTimeout(overdue);
   }
-}
+});
 
 let timer = null;
 let planned = Infinity;
-// refresh asks for everything that is seen, now, and plans the next time.
-async function refresh() {
+// refresh asks for everything that is seen, now, and plans the next time. A slow view does not delay the summary.
+function refresh() {
   clearTimeout(timer);
   planned = Infinity;
   if (document.hidden || link.state === 'gone' || link.state === 'denied') return; // asked again when that ends
-  await Promise.all([summarize(), view.refresh()]);
+  summarize();
+  refreshView();
   plan(PERIOD);
 }
 
@@ -112,10 +143,11 @@ function plan(after) {
 // denied asks for the token.
 function denied() {
   if (main.querySelector('form')) return;
-  view?.leave();
+  leave();
   const input = h('input', { type: 'password', id: 'token', autocomplete: 'off', required: true });
   const form = h('form', { class: 'card token' }, h('h2', {}, 'This page needs its token'),
-    h('p', {}, 'On the node, as root: ', h('code', {}, 'stellar web'), '. It prints an address to be opened; or type the token here.'),
+    h('p', {}, 'On the node, type ', h('code', {}, 'sudo stellar web'), '. It prints an address to be opened; or type the token here.'),
+    hasToken() ? h('p', { class: 'reason', role: 'alert' }, 'Wrong token. Try again.') : null,
     h('label', { class: 'field', for: 'token' }, h('span', {}, 'Token'), input), h('button', { type: 'submit' }, 'Open'));
   form.addEventListener('submit', (e) => {
     e.preventDefault();
@@ -139,25 +171,27 @@ function begin() {
   refresh();
 }
 
-const words = { connecting: 'Connecting…', live: 'Live', gone: 'Agent gone', denied: 'No access' };
+const words = { connecting: 'Connecting…', live: 'Live', gone: 'Out of date', denied: 'No access' };
 let counting = null;
 function showLink() {
-  $('link').dataset.state = link.state;
-  $('link-text').textContent = words[link.state];
-  document.body.classList.toggle('stale', link.state === 'gone');
+  const state = trouble && link.state !== 'denied' ? 'gone' : link.state;
+  $('link').dataset.state = state;
+  $('link-text').textContent = words[state];
+  document.body.classList.toggle('stale', state === 'gone');
   clearInterval(counting);
   const banner = $('banner');
-  banner.hidden = link.state !== 'gone';
-  if (link.state === 'gone') {
+  banner.hidden = state !== 'gone';
+  if (state === 'gone') {
     const since = h('span', { 'aria-hidden': 'true' });
-    const tick = () => { since.textContent = ` What you see is ${span(Date.now() - answered)} old.`; };
+    const tick = () => { since.textContent = ` The last update was ${span(Date.now() - answered)} ago.`; };
     tick();
     counting = setInterval(tick, 1000);
-    banner.replaceChildren(h('strong', {}, 'The agent does not answer.'), ' Containers keep their networks. Trying again until it does.', since);
+    banner.replaceChildren(h('strong', {}, 'This page is out of date.'), ` ${trouble || NO_ANSWER} The page keeps trying.`, since);
   }
 }
 
 link.addEventListener('state', () => {
+  if (link.state === 'gone') trouble = NO_ANSWER; // until the summary is new again
   showLink();
   if (link.state === 'live') refresh();
   if (link.state === 'denied') denied();
@@ -166,15 +200,14 @@ link.addEventListener('happened', () => plan(SOON));
 document.addEventListener('visibilitychange', () => (document.hidden ? link.stop() : resume()));
 window.addEventListener('pagehide', () => link.stop());
 window.addEventListener('pageshow', (e) => { if (e.persisted) resume(); });
-window.addEventListener('hashchange', () => {
-  if (takeToken()) {
+window.addEventListener('hashchange', (e) => {
+  if (takeToken(new URL(e.oldURL).hash)) {
     begin();
     return;
   }
   if (link.state === 'denied') return;
   open();
   main.focus({ preventScroll: true });
-  window.scrollTo(0, 0);
 });
 $('skip').addEventListener('click', (e) => {
   e.preventDefault(); // the address says which view is open

@@ -125,17 +125,19 @@ export const card = (id, title, beside, ...body) => h('section', { class: 'card'
 
 // Filter is the parameters of a link that narrow a view, such as node=a, with a button that removes them.
 export class Filter {
-  constructor(view, params, names) {
-    this.values = Object.fromEntries(names.filter((n) => params.get(n)).map((n) => [n, params.get(n)]));
-    this.view = view;
+  #place;
+
+  constructor(place, names) {
+    this.#place = place;
+    this.values = Object.fromEntries(names.filter((n) => place.get(n)).map((n) => [n, place.get(n)]));
     const tags = Object.entries(this.values).map(([name, value]) => tag(`${name}: ${value}`));
-    this.el = h('p', { class: 'only' }, tags, tags.length ? h('button', { type: 'button', onclick: () => { location.hash = `#/${view}`; } }, 'Show all') : null);
+    this.el = h('p', { class: 'only' }, tags, tags.length ? h('button', { type: 'button', onclick: () => { location.hash = `#/${place.view}`; } }, 'Show all') : null);
   }
 
   clear() {
+    for (const name of Object.keys(this.values)) this.#place.set({ [name]: '' });
     this.values = {};
     this.el.replaceChildren();
-    history.replaceState(null, '', `#/${this.view}`);
   }
 }
 
@@ -158,6 +160,22 @@ export function keepFocus(parent, replace) {
   replace();
   const next = owner && [...parent.querySelectorAll('[data-key]')].find((e) => e.dataset.key === owner.dataset.key);
   if (next) (controls(next)[position] ?? controls(next).at(-1)).focus({ preventScroll: true });
+}
+
+// update makes the elements the children of parent. A child that equals its successor stays, and so do the reader's
+// selection in it and the scroll position that the browser has tied to it.
+export function update(parent, elements) {
+  const outdated = [...parent.children];
+  const wanted = elements.filter(Boolean).map((e) => {
+    const i = outdated.findIndex((old) => old.isEqualNode(e));
+    return i < 0 ? e : outdated.splice(i, 1)[0];
+  });
+  keepFocus(parent, () => {
+    for (const e of outdated) e.remove();
+    wanted.forEach((e, i) => {
+      if (parent.children[i] !== e) parent.insertBefore(e, parent.children[i] ?? null);
+    });
+  });
 }
 
 // bar shows how full something is. The words beside it say the same.
@@ -184,17 +202,4 @@ export function failure(problem, again) {
   const kind = problem.code === 'not_initialized' ? 'empty' : 'error';
   return note(kind, printable(problem.message), problem.hint ? printable(problem.hint) : '',
     again ? h('button', { type: 'button', onclick: again }, 'Try again') : null);
-}
-
-// fix renders one suggested fix, such as "on node home: stellar check". The part after the first colon is formatted as
-// a command. Without a colon, the whole text is the command.
-function fix(way) {
-  const [, words, line] = /^(.*?: )?(.*)$/s.exec(way);
-  return h('p', { class: 'fix' }, words ? text(words) : 'Type: ', h('code', {}, text(line)));
-}
-
-// problemItem is a list item with a finding and its fixes.
-export function problemItem({ severity, message, mend }) {
-  const ways = mend ? mend.split(/; (?=or )/) : [];
-  return h('li', { class: severity === 'error' ? 'err' : 'warn' }, h('p', {}, text(message)), ways.map(fix));
 }

@@ -22,14 +22,15 @@ function phases(list) {
     })));
 }
 
-async function details(row, self) {
-  const basic = [['Container', row.container], ['Namespace', row.namespace], ['Network', row.network], ['Address', row.address],
+async function details(row, signal) {
+  const basic = [['State', row.state], ['Container', row.container], ['Namespace', row.namespace], ['Network', row.network], ['Address', row.address],
     ['Address in Docker', row.dockerAddress], ['IPv6', row.ipv6Address || row.ipv6Reason], ['DNS', row.dnsName], ['Ports', row.ports?.map(mapping).join(', ')], ['Interface', row.ifname]];
-  if (row.node !== self) {
+  if (!row.local) {
     return h('div', { class: 'inside' }, facts([...basic, ['MAC', row.mac], ['Host interface', row.hostIfname], ['Ready', row.ready], ['Source', row.source]]),
       h('p', { class: 'help' }, `For more, run on ${printable(row.node)}: `, h('code', {}, `stellar endpoint inspect ${printable(row.namespace)}/${printable(row.container)}`)));
   }
-  const { data: d } = await ask(`/api/endpoint?${new URLSearchParams({ namespace: row.namespace, container: row.container, ifname: row.ifname })}`);
+  const { namespace, container, network, ifname } = row;
+  const { data: d } = await ask(`/api/endpoint?${new URLSearchParams({ namespace, container, network, ifname })}`, signal);
   return h('div', { class: 'inside' },
     d.reason ? h('p', { class: reasonClass(d) }, printable(d.reason)) : null,
     facts([...basic, ['MAC', d.mac], ['Host interface', d.hostIfname], ['Gateway', d.gateway], ['MTU', d.mtu], ['Ready', d.ready], ['Source', d.source],
@@ -38,14 +39,14 @@ async function details(row, self) {
     d.phases?.length ? phases(d.phases) : null);
 }
 
-export function endpointsView(app, params) {
-  const filter = new Filter('endpoints', params, ['node', 'network']);
+export function endpointsView(_, place) {
+  const filter = new Filter(place, ['node', 'network']);
   const gaps = h('div', { class: 'gaps' });
   const table = new Table({
-    url: '/api/endpoints', what: ['endpoint', 'endpoints'], hint: 'container, address, network, node, reason',
+    place, url: '/api/endpoints', what: ['endpoint', 'endpoints'], hint: 'container, address, network, node, reason',
     params: () => filter.values, cleared: () => filter.clear(),
     shown: (data) => gaps.replaceChildren(...coverage(data, 'endpoints there are shown as last replicated')),
-    key: (e) => JSON.stringify([e.node, e.namespace, e.container, e.ifname, e.network]), details: (row) => details(row, app.node()),
+    key: (e) => e.key, details,
     empty: () => note('empty', 'No endpoints yet', 'A container with this label gets a network:', command('sudo ctr run -d --label stellar.io/network=true docker.io/library/busybox:latest web sleep 1d')),
     columns: [
       { name: 'container', title: 'Container', cell: (e) => h('span', { title: e.container.length > 12 ? printable(e.container) : null }, text(e.label)) },

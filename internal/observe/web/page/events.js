@@ -1,6 +1,6 @@
 // Events as they happen. They are kept from the page's opening on, whatever view is
 // open.
-import { h, text, number, plural, printable, chip, clock, grade, note } from './dom.js';
+import { h, text, number, plural, printable, chip, clock, grade, note, update } from './dom.js';
 import { link } from './link.js';
 
 const KEEP = 500;
@@ -16,10 +16,12 @@ link.addEventListener('happened', ({ detail }) => {
 
 const line = (e) => h('li', { class: grade(e.type) }, clock(e.time), chip(e.type), h('span', { class: 'subject' }, text(e.subject)), h('span', { class: 'message' }, printable(e.message)), h('span', { class: 'on' }, text(e.node)));
 
-export function eventsView() {
+const option = (type) => h('option', { value: type }, printable(type) || 'all');
+
+export function eventsView(_, place) {
   let held = null; // what is shown while paused
-  const search = h('input', { type: 'search', id: 'events-q', placeholder: 'type, subject, message', autocomplete: 'off', spellcheck: 'false', oninput: () => draw() });
-  const type = h('select', { id: 'events-type', onchange: () => draw() });
+  const search = h('input', { type: 'search', id: 'events-q', value: place.get('q'), placeholder: 'type, subject, message', autocomplete: 'off', spellcheck: 'false', oninput: changed });
+  const type = h('select', { id: 'events-type', onchange: changed }, option(place.get('type')));
   const pause = h('button', { type: 'button', 'aria-pressed': 'false', onclick: () => {
     held = held ? null : [...log];
     pause.setAttribute('aria-pressed', String(Boolean(held)));
@@ -29,12 +31,16 @@ export function eventsView() {
   const count = h('p', { class: 'count', role: 'status' });
   const list = h('ol', { class: 'events', role: 'log', 'aria-live': 'off', 'aria-label': 'Events, the newest first' });
   const state = h('div', {});
+  function changed() {
+    place.set({ q: search.value.trim(), type: type.value });
+    draw();
+  }
   function draw() {
     const all = held ?? log;
     const types = [...new Set(all.map((e) => e.type))].sort();
     if (type.value && !types.includes(type.value)) types.push(type.value);
     const chosen = type.value;
-    if (type.children.length !== types.length + 1) type.replaceChildren(h('option', { value: '' }, 'all'), ...types.map((t) => h('option', { value: t }, printable(t))));
+    update(type, ['', ...types].map(option));
     type.value = chosen;
     const terms = search.value.toLowerCase().split(/\s+/).filter(Boolean);
     const fits = (e) => (!chosen || e.type === chosen) && terms.every((t) => `${e.type} ${e.subject} ${e.message} ${e.node}`.toLowerCase().includes(t));
@@ -43,7 +49,7 @@ export function eventsView() {
     const waiting = held && fresh >= 0 ? log.length - 1 - fresh : 0;
     count.textContent = (found.length === all.length ? plural(all.length, 'event') : `${number(found.length)} of ${plural(all.length, 'event')}`)
       + (held ? `; paused, ${number(Math.max(0, waiting))} new` : '') + (missed ? `; ${number(missed)} came too fast to be shown` : '');
-    list.replaceChildren(...found.slice(0, 200).map(line));
+    update(list, found.slice(0, 200).map(line));
     list.hidden = found.length === 0;
     if (found.length) state.replaceChildren(found.length > 200 ? h('p', { class: 'help' }, 'The newest 200; a search finds older ones.') : '');
     else if (all.length) state.replaceChildren(note('empty', 'Nothing matches'));

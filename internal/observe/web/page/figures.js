@@ -33,10 +33,9 @@ function publicPorts(part) {
 // problems counts this node's findings, the machines that are down, and the failing services and forwarded ports.
 function problems(s, overview) {
   if (!overview) return unknown('Problems', overview);
-  const down = sum(s.dead) + (s.nodes.lost ?? 0) - (s.dead.lost ?? 0);
   const kinds = [
-    [s.checks.filter((c) => c.state !== 'OK').length, 'check'], [down, 'machine'],
-    [overview.services.failing, 'service', '#/services'], [overview.forwards.failing, 'port', '#/ports'],
+    [s.checks.filter((c) => c.state !== 'OK').length, 'check'], [s.machines.count, 'machine'],
+    [overview.services.failing, 'service', '#/services'], [overview.forwards.findings?.count, 'port', '#/ports'],
   ].filter(([n]) => n > 0);
   const total = sum(kinds.map(([n]) => n));
   const isPartial = overview.services.problem || overview.services.silent || overview.forwards.problem;

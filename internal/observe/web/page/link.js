@@ -2,6 +2,10 @@
 // whether the agent is there.
 import { setClock } from './dom.js';
 
+// MAX_SILENCE is how many ms the agent may be silent before the page is out of date. It sends a heartbeat every 2 s.
+export const MAX_SILENCE = 6000;
+const ASK_TIMEOUT = 25000; // ms; longer than the agent waits for other nodes
+
 const KEY = 'stellar-token';
 let token = null;
 try {
@@ -16,14 +20,23 @@ export function useToken(t) {
   } catch { /* as above */ }
 }
 
-// takeToken takes it out of the address bar and the tab's history.
-export function takeToken() {
-  const found = /^#token=([A-Za-z0-9_-]+)/.exec(location.hash);
+export const hasToken = () => Boolean(token);
+
+export const revealsToken = (text) => hasToken() && text.toLowerCase().includes(token.toLowerCase());
+
+// takeToken moves a token out of the address bar and the tab's history. If the address names no view, it becomes
+// formerHash.
+export function takeToken(formerHash) {
+  const found = /[#?&]token=([^&]*)/.exec(location.hash);
   if (!found) return false;
   useToken(found[1]);
-  history.replaceState(null, '', location.pathname + '#/machines');
+  const hash = location.hash.slice(0, found.index) || formerHash || '#/machines';
+  history.replaceState(null, '', location.pathname + hash);
   return true;
 }
+
+// authorization returns the header for a token. A header cannot carry all characters, and a token with others is wrong anyway.
+const authorization = (t) => (t ? { Authorization: `Bearer ${t.replace(/[^ -~]/g, '?')}` } : {});
 
 // Problem is an error as the agent tells it; code 'gone' when nobody answers.
 export class Problem extends Error {
@@ -40,14 +53,26 @@ const known = new Map(); // path → {tag, data}
 // ask returns {data, changed}; an answer that is the same as the last is not parsed
 // again.
 export async function ask(path, signal) {
+  const deadline = AbortSignal.timeout(ASK_TIMEOUT);
+  try {
+    return await request(path, signal ? AbortSignal.any([signal, deadline]) : deadline);
+  } catch (e) {
+    if (!deadline.aborted) throw e;
+    throw noAnswer(link.state === 'gone' ? 'gone' : 'timeout');
+  }
+}
+
+const noAnswer = (code) => new Problem({ code, message: 'The agent does not answer.', hint: 'stellar status' });
+
+async function request(path, signal) {
   const used = token;
-  const headers = used ? { Authorization: `Bearer ${used}` } : {};
+  const headers = authorization(used);
   const last = known.get(path);
   if (last) headers['If-None-Match'] = last.tag;
   const response = await patiently(() => fetch(path, { headers, signal, cache: 'no-store' }), signal);
   if (response.status === 304) return { data: last.data, changed: false };
   const data = await response.json().catch((e) => {
-    if (signal?.aborted) throw e;
+    if (signal.aborted) throw e;
     throw new Problem({ code: 'internal', message: `The answer (${response.status}) cannot be read.` }, response.status === 401 && used === token);
   });
   if (!response.ok) throw new Problem(data.error, response.status === 401 && used === token);
@@ -64,8 +89,8 @@ async function patiently(question, signal) {
     try {
       return await question();
     } catch (e) {
-      if (signal?.aborted) throw e;
-      if (tries > 0 || link.state === 'gone') throw new Problem({ code: 'gone', message: 'The agent does not answer.', hint: 'stellar status' });
+      if (signal.aborted) throw e;
+      if (tries > 0 || link.state === 'gone') throw noAnswer('gone');
       await new Promise((wake) => { setTimeout(wake, 400); });
     }
   }
@@ -74,7 +99,6 @@ async function patiently(question, signal) {
 // Link follows the stream. States: connecting, live, gone, denied.
 class Link extends EventTarget {
   state = 'connecting';
-  since = Date.now(); // of the state
   #last = null; // time of the newest event
   #newest = new Set(); // events of that very time: they come once more
   #retry = null;
@@ -85,14 +109,13 @@ class Link extends EventTarget {
   #be(state) {
     if (state === this.state) return;
     this.state = state;
-    this.since = Date.now();
     this.dispatchEvent(new Event('state'));
   }
 
   // start connects now, whatever was being waited for.
   start() {
     this.stop();
-    if (this.state === 'denied') this.#be('connecting'); // with another token
+    if (this.state !== 'gone') this.#be('connecting'); // with another token, or after a time in the background
     this.#failed = 0;
     this.#follow();
   }
@@ -108,15 +131,14 @@ class Link extends EventTarget {
   async #follow() {
     const abort = (this.#abort = new AbortController());
     let watch;
-    // The agent says something every ten seconds.
     const heard = () => {
       clearTimeout(watch);
-      watch = setTimeout(() => abort.abort('silent'), 25000);
+      watch = setTimeout(() => abort.abort('silent'), MAX_SILENCE);
     };
     try {
       heard();
       const url = '/api/events' + (this.#last ? `?since=${encodeURIComponent(this.#last)}` : '');
-      const response = await fetch(url, { headers: token ? { Authorization: `Bearer ${token}` } : {}, signal: abort.signal, cache: 'no-store' });
+      const response = await fetch(url, { headers: authorization(token), signal: abort.signal, cache: 'no-store' });
       if (abort !== this.#abort) return;
       if (response.status === 401) {
         this.#be('denied');
@@ -130,7 +152,7 @@ class Link extends EventTarget {
     }
     if (abort !== this.#abort) return; // start or stop has taken over
     this.#failed++;
-    if (this.#failed > 1) this.#be('gone');
+    if (this.#failed > 1 || abort.signal.reason === 'silent') this.#be('gone');
     this.#retry = setTimeout(() => this.#follow(), this.#waiting ? 3000 : Math.min(300 * 2 ** (this.#failed - 1), 5000));
   }
 

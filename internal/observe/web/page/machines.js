@@ -1,21 +1,14 @@
 // The first screen: what the internet can reach, the machines of the cluster, and the paths between them.
-import { h, text, number, plural, milliseconds, span, chip, tag, pathBadge, href, command, card, note, failure, printable, keepFocus } from './dom.js';
+import { h, text, number, plural, milliseconds, span, chip, tag, pathBadge, href, command, card, note, failure, printable, update } from './dom.js';
 import { ask } from './link.js';
 import { Table } from './table.js';
 import { Diagram, condition, host } from './diagram.js';
+import { ProblemsCard, fix } from './problems.js';
 import { PublicCard } from './public.js';
 
 const MAX_CLIENTS = 8;
 
 const lastAnswer = (m) => (m.lastAnswerMs ? `${span(m.lastAnswerMs)} ago` : '');
-
-// diagnosis explains the combinations of STATUS and MACHINE that need attention.
-function diagnosis(m) {
-  if (m.machine === 'dead' && m.status === 'lost') return 'It answers no probes: it is off or disconnected. DNS leaves its containers out.';
-  if (m.machine === 'dead') return 'It answers no probes of this node: the path is broken, as by a closed UDP port.';
-  if (m.status === 'lost' && m.machine === 'alive') return 'The machine answers, but its agent does not. Its containers keep their networks.';
-  return m.status === 'lost' ? 'Its agent does not answer.' : '';
-}
 
 function details(m) {
   const clients = m.clients ?? [];
@@ -27,11 +20,11 @@ function details(m) {
   ];
   return [
     h('h3', {}, text(m.name), m.self ? tag('this node') : null, m.relay ? tag('relay') : null),
-    diagnosis(m) ? h('p', { class: 'reason' }, diagnosis(m)) : null,
+    m.problem ? h('div', {}, h('p', { class: 'reason' }, text(m.problem.message)), fix(m.problem.mend)) : null,
     h('dl', { class: 'facts' }, facts.filter(([, value]) => value).map(([title, value]) => [h('dt', {}, title), h('dd', {}, text(value))])),
     h('p', { class: 'actions', 'data-key': 'links' },
       h('a', { href: href('endpoints', { node: m.name }) }, plural(m.endpoints, 'endpoint')), h('a', { href: href('ports', { node: m.name }) }, 'Published ports')),
-  ].filter(Boolean);
+  ];
 }
 
 const meanings = { direct: 'plain route', router: 'through a router', tunnel: 'WireGuard', relay: 'WireGuard through a third node', none: 'no path' };
@@ -59,14 +52,15 @@ const columns = [
   { name: 'role', title: 'Role', wide: true, cell: (m) => m.role },
 ];
 
-export function machinesView(app, params) {
-  let from = params.get('from') ?? '';
+export function machinesView(app, place) {
+  let from = place.get('from');
   let abort = null;
   let shown = null;
   const table = new Table({
-    url: '/api/machines', what: ['machine', 'machines'], hint: 'name, address, path, dead, NAT', states: 'Status', columns,
+    place, url: '/api/machines', what: ['machine', 'machines'], hint: 'name, address, path, dead, NAT', states: 'Status', columns,
     params: () => ({ from }), key: (m) => m.id, empty: () => note('empty', 'No machines yet'),
   });
+  const problemsCard = new ProblemsCard();
   const publicCard = new PublicCard();
   const left = new AbortController();
   let askingNodes = false;
@@ -77,7 +71,7 @@ export function machinesView(app, params) {
   };
   const diagram = new Diagram((name) => {
     from = name;
-    history.replaceState(null, '', href('machines', { from }));
+    place.set({ from });
     refresh();
   });
   const [count, below, tableTitle] = [h('p', { class: 'count' }), h('div', { class: 'diagram-foot' }), h('span', {}, 'Paths')];
@@ -92,7 +86,7 @@ export function machinesView(app, params) {
     count.textContent = plural(data.total, 'machine') + (data.encrypt ? ', encrypt=always' : '');
     tableTitle.textContent = `Paths from ${printable(data.from)}`;
     below.replaceChildren(...footer(data, machines));
-    keepFocus(aside, () => aside.replaceChildren(...machines.filter((m) => m.name === data.from).flatMap(details)));
+    update(aside, machines.filter((m) => m.name === data.from).flatMap(details));
     diagram.show(data);
   }
 
@@ -126,10 +120,11 @@ export function machinesView(app, params) {
     app.setOverview(overview);
   }
 
-  const el = h('div', {}, publicCard.el, card('machines', 'Machines', count, state, body),
+  const el = h('div', {}, problemsCard.el, publicCard.el, card('machines', 'Machines', count, state, body),
     card('paths', tableTitle, h('p', { class: 'count' }, 'Machine, RTT and last answer are measured from this node.'), table.el));
   return {
     title: 'Overview', el, refresh,
+    showProblems: (summary) => problemsCard.show(summary, overview),
     leave() {
       left.abort();
       abort?.abort();

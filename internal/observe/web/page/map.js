@@ -1,5 +1,5 @@
 // The map: every subnet, how full it is, and whose it is.
-import { h, text, number, plural, percent, chip, bar, level, note, failure, printable } from './dom.js';
+import { h, text, number, plural, percent, chip, bar, level, note, failure, printable, update } from './dom.js';
 import { ask } from './link.js';
 import { Table } from './table.js';
 
@@ -32,9 +32,11 @@ class Tiles {
   #rows = [];
   #at = 0;
   #tell;
+  #place;
   el;
 
-  constructor(tell) {
+  constructor(place, tell) {
+    this.#place = place;
     this.#tell = tell;
     this.el = h('div', { class: 'tiles', role: 'group', 'aria-label': 'Subnets', 'aria-describedby': 'tiles-help', onkeydown: (e) => this.#key(e) });
     this.el.addEventListener('focusin', (e) => this.#pick(e, true));
@@ -58,6 +60,7 @@ class Tiles {
       tile.setAttribute('aria-pressed', String(chosen));
     }
     this.#at = i;
+    this.#place.set({ subnet: this.#rows[i].subnet });
   }
 
   #key(event) {
@@ -74,13 +77,13 @@ class Tiles {
   }
 
   show(rows) {
-    const chosen = this.#rows[this.#at];
     const same = rows.length === this.#rows.length && rows.every((r, i) => r.id + r.subnet === this.#rows[i].id + this.#rows[i].subnet);
     this.#rows = rows;
     const size = rows.length <= 24 ? 'large' : rows.length <= 240 ? 'medium' : 'small';
     this.el.dataset.size = size;
     if (!same) {
-      const found = rows.findIndex((r) => (chosen ? r.id + r.subnet === chosen.id + chosen.subnet : r.self));
+      const subnet = this.#place.get('subnet');
+      const found = rows.findIndex((r) => (subnet ? r.subnet === subnet : r.self));
       this.#at = Math.max(0, found);
       const focused = this.el.contains(document.activeElement);
       this.el.replaceChildren(...rows.map((_, i) => h('button', { type: 'button', class: 'tile', tabindex: i === this.#at ? 0 : -1, 'aria-pressed': String(i === this.#at) })));
@@ -139,20 +142,20 @@ const legend = () => h('ul', { class: 'legend', 'aria-label': 'Legend' },
       return h('li', {}, key, title);
     }));
 
-export function mapView() {
+export function mapView(_, place) {
   const card = h('aside', { class: 'card node-card', 'aria-label': 'The chosen subnet' });
   let last;
-  const tiles = new Tiles((r) => {
+  const tiles = new Tiles(place, (r) => {
     if (r === last) return;
     last = r;
-    card.replaceChildren(...details(r));
+    update(card, details(r));
   });
   const state = h('div', {}, note('loading', 'Loading…'));
   const field = h('div', { class: 'field-of-tiles' }, tiles.el, h('p', { id: 'tiles-help', class: 'help' }, 'Arrow keys move from subnet to subnet.'), legend());
   const body = h('div', { class: 'atlas', hidden: true }, field, card);
   const count = h('p', { class: 'count' });
   const table = new Table({
-    url: '/api/nodes', what: ['node', 'nodes'], hint: 'name, address, subnet, role', key: (r) => r.id + r.subnet,
+    place, url: '/api/nodes', what: ['node', 'nodes'], hint: 'name, address, subnet, role', key: (r) => r.id + r.subnet,
     empty: () => note('empty', 'No nodes yet'),
     columns: [
       { name: 'name', title: 'Node', cell: (r) => h('span', {}, text(r.name || '–'), r.self ? h('span', { class: 'tag' }, 'this node') : null) },
@@ -169,9 +172,10 @@ export function mapView() {
   const el = h('div', {},
     h('section', { class: 'card', 'aria-labelledby': 'map-title' }, h('div', { class: 'card-head' }, h('h2', { id: 'map-title' }, 'Subnets by address'), count), state, body),
     h('section', { class: 'card', 'aria-labelledby': 'nodes-title' }, h('div', { class: 'card-head' }, h('h2', { id: 'nodes-title' }, 'Nodes')), table.el));
+  const left = new AbortController();
   async function map() {
     try {
-      const { data, changed } = await ask('/api/map');
+      const { data, changed } = await ask('/api/map', left.signal);
       if (!changed && !body.hidden) return;
       const held = data.items.filter((r) => r.state === 'held').length;
       count.textContent = plural(held, 'subnet') + ' held';
@@ -184,5 +188,11 @@ export function mapView() {
       state.replaceChildren(failure(e, map));
     }
   }
-  return { title: 'Subnets', el, refresh: () => Promise.all([map(), table.refresh()]), leave: () => table.leave() };
+  return {
+    title: 'Subnets', el, refresh: () => Promise.all([map(), table.refresh()]),
+    leave() {
+      left.abort();
+      table.leave();
+    },
+  };
 }

@@ -23,12 +23,12 @@ function state(row) {
   return [chip(grade, `${number(row.answered)} of ${plural(row.replicas, row.kind === 'service' ? 'replica' : 'container')}`), row.shared ? tag('shared', 'warn') : null];
 }
 
-export function namesView(_, params) {
-  const filter = new Filter('names', params, ['name']);
+export function namesView(_, place) {
+  const filter = new Filter(place, ['name']);
   const hint = h('p', { class: 'help hint', hidden: true }, 'Each container gets a name. Containers with the label ', h('code', {}, 'stellar.io/service=web'),
     ' share one, and ', h('code', {}, 'sudo stellar dns set printer 192.168.1.7'), ' adds a static record.');
   const table = new Table({
-    url: '/api/names', what: filter.values.name ? ['address', 'addresses'] : ['name', 'names'], hint: 'name, address, container, node', states: 'Kind', sort: 'kind',
+    place, url: '/api/names', what: filter.values.name ? ['address', 'addresses'] : ['name', 'names'], hint: 'name, address, container, node', states: 'Kind', sort: 'kind',
     params: () => filter.values, cleared: () => filter.clear(), key: (r) => `${r.name} ${r.kind} ${r.entries[0].value}`,
     empty: () => note('empty', 'No names yet', 'Each container gets one. To name something else:', command('sudo stellar dns set printer 192.168.1.7')),
     shown: (data) => { hint.hidden = data.total === 0 || data.total !== data.states.node; },

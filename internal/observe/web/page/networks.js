@@ -25,10 +25,10 @@ function containers(n) {
 
 const networkLink = (name) => h('a', { href: href('endpoints', { network: name }), title: 'Show its endpoints' }, text(name));
 
-export function networksView() {
+export function networksView(_, place) {
   const hint = h('p', { class: 'help hint', hidden: true }, 'All containers share one network. To isolate some, create another: ', h('code', {}, 'sudo stellar network create NAME'));
   const networks = new Table({
-    url: '/api/networks', what: ['network', 'networks'], hint: 'name, subnet, project, container', states: null, key: (n) => n.name,
+    place, url: '/api/networks', what: ['network', 'networks'], hint: 'name, subnet, project, container', states: null, key: (n) => n.name,
     empty: () => note('empty', 'No networks yet'), shown: (data) => { hint.hidden = data.total !== 1; },
     columns: [
       { name: 'name', title: 'Network', cell: (n) => h('span', { class: 'nowrap' }, networkLink(n.name), n.internal ? tag('internal', 'warn') : null) },
@@ -40,7 +40,7 @@ export function networksView() {
     ],
   });
   const grants = new Table({
-    url: '/api/grants', what: ['grant', 'grants'], hint: 'network, port', states: null, key: (g) => `${g.from} ${g.to} ${g.port}`,
+    place, prefix: 'grants-', url: '/api/grants', what: ['grant', 'grants'], hint: 'network, port', states: null, key: (g) => `${g.from} ${g.to} ${g.port}`,
     empty: () => note('empty', 'No grants', 'Networks are isolated from each other. To let one open connections to another:', command('sudo stellar network allow FROM TO --port tcp/5432')),
     columns: [
       { name: 'from', title: 'From', cell: (g) => networkLink(g.from) },

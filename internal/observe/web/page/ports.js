@@ -1,5 +1,6 @@
 // The published and forwarded ports of all nodes.
 import { h, text, tag, href, command, card, coverage, note, Filter } from './dom.js';
+import { fix } from './problems.js';
 import { Table } from './table.js';
 
 export const range = (first, count) => (count > 1 ? `${first}-${first + count - 1}` : String(first));
@@ -17,16 +18,16 @@ function container({ container: name, target }) {
   const { node, problem } = target;
   return [
     text(name), node ? tag(`on ${node}`) : null,
-    problem ? h('span', { class: problem.severity === 'error' ? 'reason' : 'reason remark' }, text(problem.message)) : null,
+    problem ? h('span', { class: problem.severity === 'error' ? 'reason' : 'reason remark' }, text(problem.message)) : null, fix(problem?.mend),
   ];
 }
 
-export function portsView(_, params) {
-  const filter = new Filter('ports', params, ['node']);
+export function portsView(_, place) {
+  const filter = new Filter(place, ['node']);
   const gaps = h('div', { class: 'gaps' });
   const hint = h('p', { class: 'help hint', hidden: true }, REACH);
   const table = new Table({
-    url: '/api/ports', what: ['port', 'ports'], hint: 'port, node, container', states: 'Reach',
+    place, url: '/api/ports', what: ['port', 'ports'], hint: 'port, node, container', states: 'Reach',
     params: () => filter.values, cleared: () => filter.clear(), key: (p) => `${p.node} ${mapping(p)}`,
     shown: (data) => {
       gaps.replaceChildren(...coverage(data, 'ports published there are not listed'));

@@ -1,5 +1,6 @@
 // This module renders the first screen's answer to "what can the internet reach?".
-import { h, text, number, plural, tag, chip, card, note, failure, printable, problemItem } from './dom.js';
+import { h, text, number, plural, tag, chip, card, note, failure, printable } from './dom.js';
+import { problemList } from './problems.js';
 import { range } from './ports.js';
 
 const OPEN_ROUTES = 8; // A longer list of host names starts collapsed.
@@ -11,6 +12,12 @@ function addresses(all) {
   return shown.join(', ') + (all.length > shown.length ? ` and ${number(all.length - shown.length)} more` : '');
 }
 
+// remark says why a port does not answer. The card of the problems has the fix.
+function remark({ problem, inactive }) {
+  if (problem) return h('p', { class: 'reason remark' }, problem.severity === 'error' ? chip('ERR', 'failing') : chip('WARN', 'warning'), ' ', text(problem.message));
+  return inactive ? h('p', { class: 'reason remark' }, `Inactive: ${printable(inactive)}`) : null;
+}
+
 function port(p) {
   const place = p.external ? `${p.external}, via ${p.targetNode}` : p.targetNode && `on ${p.targetNode}`;
   return h('div', { class: 'public-port' },
@@ -18,7 +25,7 @@ function port(p) {
     h('p', {}, text(p.node), ' ', h('span', { class: 'soft' }, text(addresses(p.addresses)))),
     h('p', {}, h('span', { 'aria-label': 'leads to' }, '→ '), text(`${p.target}:${range(p.containerPort, p.count)}`), ' ', h('span', { class: 'soft' }, printable(place))),
     h('p', {}, p.allowFrom ? `Only ${printable(p.allowFrom.replaceAll(',', ', '))}` : 'Everyone'),
-    p.inactive ? h('p', { class: 'reason remark' }, `Inactive: ${printable(p.inactive)}`) : null);
+    remark(p));
 }
 
 function protection({ refused, middlewares }) {
@@ -66,7 +73,7 @@ function content(data, wasOpen) {
   if (data.problem) return [failure(data.problem)];
   const none = data.gapCount || data.unlistedCount ? 'No public port is known.' : 'No forwarded or published port is public.';
   return [
-    data.gapCount ? h('ul', { class: 'problems', 'aria-label': 'Why this list is incomplete' }, data.gaps.map(problemItem), rest(data.gapCount - data.gaps.length)) : null,
+    problemList('Why this list is incomplete', data.gaps, data.gapCount, 'sudo stellar port ls --public'),
     data.total ? h('ul', { class: 'public' }, groups(data.items).map((ports) => group(ports, wasOpen)), rest(data.total - data.items.length)) : h('p', {}, none),
     limits(data),
   ].filter(Boolean);

@@ -1,5 +1,5 @@
 // Raft: who leads, who votes, how far each is.
-import { h, text, number, plural, bytes, milliseconds, chip, note, failure, printable } from './dom.js';
+import { h, text, number, plural, bytes, milliseconds, chip, note, failure, printable, update } from './dom.js';
 import { ask } from './link.js';
 
 const answers = (p) => p.state === 'leader' || p.state === 'follower' || p.state === 'candidate';
@@ -54,18 +54,19 @@ function draw({ stats, peers }) {
 
 export function raftView() {
   const el = h('div', {}, note('loading', 'Loading…'));
+  const left = new AbortController();
   let shown = false;
   async function refresh() {
     try {
-      const { data, changed } = await ask('/api/raft');
+      const { data, changed } = await ask('/api/raft', left.signal);
       if (!changed && shown) return;
       shown = true;
-      el.replaceChildren(...draw(data));
+      update(el, draw(data));
     } catch (e) {
       if (e.code === 'gone' && shown) return;
       shown = false;
       el.replaceChildren(failure(e, refresh));
     }
   }
-  return { title: 'Raft', el, refresh, leave() {} };
+  return { title: 'Raft', el, refresh, leave: () => left.abort() };
 }

@@ -2,13 +2,22 @@
 import { h, text, number, plural, printable, chip, note, pathBadge } from './dom.js';
 import { Table } from './table.js';
 
-export function routesView() {
-  const only = h('input', { type: 'checkbox', id: 'only-drift', onchange: () => { table.set({ offset: 0 }); table.refresh(); } });
+export function routesView(_, place) {
+  const only = h('input', { type: 'checkbox', id: 'only-drift', checked: place.get('drift') === 'true' });
+  const setOnly = (checked) => {
+    only.checked = checked;
+    place.set({ drift: checked ? 'true' : '' });
+  };
+  only.addEventListener('change', () => {
+    setOnly(only.checked);
+    table.rewind();
+  });
   const verdict = h('div', { class: 'verdict', role: 'status' });
   const table = new Table({
-    url: '/api/routes', what: ['route', 'routes'], hint: 'destination, next hop, node, state', key: (r) => `${r.destination} ${r.dev} ${r.via} ${r.node}`,
-    params: () => (only.checked ? { drift: 'true' } : {}), cleared: () => { only.checked = false; },
+    place, url: '/api/routes', what: ['route', 'routes'], hint: 'destination, next hop, node, state', key: (r) => `${r.destination} ${r.dev} ${r.via} ${r.node}`,
+    params: () => (only.checked ? { drift: 'true' } : {}), cleared: () => setOnly(false),
     filters: h('label', { class: 'check', for: 'only-drift' }, only, h('span', {}, 'Only drift')),
+    isFiltered: () => only.checked,
     empty: () => (only.checked ? note('empty', 'No drift', 'The kernel has all desired routes.') : note('empty', 'No routes yet', 'A node has one for each other node’s subnet.')),
     shown: (data) => show(data),
     columns: [

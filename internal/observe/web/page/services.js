@@ -1,5 +1,6 @@
-// This module renders the Services view: a table of the services of all compose projects and the external services, and a list of their problems.
-import { h, text, number, tag, chip, age, href, command, card, coverage, note, problemItem } from './dom.js';
+// This module renders the Services view: a table of the compose, labelled and external services, and a list of their problems.
+import { h, text, tag, chip, age, href, command, card, coverage, note, update } from './dom.js';
+import { problemList } from './problems.js';
 import { Table } from './table.js';
 import { mapping, hostPort } from './ports.js';
 
@@ -27,20 +28,17 @@ function state(s) {
   ];
 }
 
-function problems({ problems: listed, problemCount }) {
-  if (problemCount === 0) return [];
-  const more = problemCount - listed.length;
-  return [h('ul', { class: 'problems', 'aria-label': 'Problems' }, listed.map(problemItem),
-    more ? h('li', {}, `And ${number(more)} more: `, h('code', {}, 'sudo stellar service ls')) : null)];
-}
+const group = (s) => (s.external ? 'External services' : s.project || 'Services by label');
 
-export function servicesView() {
+const problems = (data) => problemList('Problems', data.problems, data.problemCount, 'sudo stellar service ls');
+
+export function servicesView(_, place) {
   const notices = h('div', { class: 'gaps' });
   const table = new Table({
-    url: '/api/services', what: ['service', 'services'], hint: 'project, service, node, port',
-    key: (s) => `${s.project} ${s.service} ${s.node} ${s.container}`, group: (s) => (s.external ? 'External services' : s.project),
-    shown: (data) => notices.replaceChildren(...coverage(data, 'the state of the services there is unknown'), ...problems(data)),
-    empty: () => note('empty', 'No compose projects yet', 'In the directory of a compose file, type:', command('sudo stellar compose up -d')),
+    place, url: '/api/services', what: ['service', 'services'], hint: 'project, service, node, port',
+    key: (s) => `${s.project} ${s.service} ${s.node} ${s.container}`, group,
+    shown: (data) => update(notices, [...coverage(data, 'the state of the compose services there is unknown'), problems(data)]),
+    empty: () => note('empty', 'No services yet', 'Give containers the label stellar.io/service, or type this in the directory of a compose file:', command('sudo stellar compose up -d')),
     columns: [
       { name: 'service', title: 'Service', cell: service },
       { name: 'node', title: 'Node', cell: (s) => h('a', { href: href('machines', { from: s.node }) }, text(s.node)) },
@@ -50,5 +48,5 @@ export function servicesView() {
       { title: 'Forwarded', sortable: false, optional: true, cell: (s) => lines((s.forwardedPorts ?? []).map((f) => `${hostPort(f)}/${f.protocol} on ${f.node}`)) },
     ],
   });
-  return { title: 'Services', el: card('services', 'Services by project', null, notices, table.el), refresh: () => table.refresh(), leave: () => table.leave() };
+  return { title: 'Services', el: card('services', 'Services', null, notices, table.el), refresh: () => table.refresh(), leave: () => table.leave() };
 }

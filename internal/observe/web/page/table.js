@@ -1,31 +1,34 @@
 // A table whose rows are searched, sorted and paged by the agent.
-import { h, text, number, plural, note, failure, keepFocus } from './dom.js';
+import { h, text, number, plural, printable, note, failure, update } from './dom.js';
 import { ask } from './link.js';
 
 const LIMIT = 50;
+const MAX_PAGE = 1e6;
 const SHORT = 8; // rows that need no search
 let serial = 0;
 
-// Options: url, what (one, many: the names of a row), columns, key(row), empty (an
+// Options: place (keeps the search, filter, order, page and open rows), prefix (of those parameters, for a view's
+// second table), url, what (one, many: the names of a row), columns, key(row), empty (an
 // element's maker for when there are no rows at all), params (fixed), filters
-// (elements before the search), details(row) (a promise of an element, or nothing).
+// (elements before the search), details(row, signal) (a promise of an element without listeners).
+// isFiltered() is true if those filters have reduced the total.
 // states is the title of the filter by state, or null for none; sort is the initial column.
 // group(row) is the heading above each run of rows for which it is the same.
 // A column: name, title, cell(row), sortable, numeric, wide (shown on wide screens),
 // long (has a line of its own on a phone), optional (a phone omits the cell if it is empty).
 export class Table {
   #o;
-  #query = { q: '', state: '', sort: '', order: 'asc', offset: 0 };
-  #open = new Map(); // key → element of a row that is opened
+  #query;
+  #open = new Map(); // key → the details of an open row
   #abort = null;
   #shown = null;
   #rows; #count; #states; #search; #pager; #wrap; #heads = new Map(); #place; #buttons = {};
 
   constructor(options) {
     this.#o = options;
-    this.#query.sort = options.sort ?? '';
+    this.#restore();
     const id = `table-${++serial}`;
-    this.#search = h('input', { type: 'search', id: `${id}-q`, placeholder: options.hint, autocomplete: 'off', spellcheck: 'false', oninput: () => this.#typed() });
+    this.#search = h('input', { type: 'search', id: `${id}-q`, value: this.#query.q, placeholder: options.hint, autocomplete: 'off', spellcheck: 'false', oninput: () => this.#typed() });
     this.#states = h('select', { id: `${id}-state`, onchange: () => this.#ask({ state: this.#states.value, offset: 0 }) }, h('option', { value: '' }, 'all'));
     this.#count = h('p', { class: 'count', role: 'status' });
     this.#rows = h('tbody', {});
@@ -45,6 +48,27 @@ export class Table {
     this.#wrap.hidden = this.#pager.hidden = true;
   }
 
+  // #restore reads the table's state from the address, which the reader may have edited.
+  #restore() {
+    const { place, prefix = '', columns, sort = '', details } = this.#o;
+    const get = (name) => place.get(prefix + name);
+    const isSortable = columns.some((c) => c.name === get('sort') && c.sortable !== false);
+    const page = Math.min(Math.max(parseInt(get('page'), 10) || 1, 1), MAX_PAGE);
+    this.#query = { q: get('q'), state: get('state'), sort: isSortable ? get('sort') : sort, order: get('order') === 'desc' ? 'desc' : 'asc', offset: (page - 1) * LIMIT };
+    if (details) for (const key of place.getAll(`${prefix}open`)) this.#open.set(key, note('loading', 'Loading…'));
+  }
+
+  // #save writes the table's state to the address, without the defaults.
+  #save() {
+    const { place, prefix = '' } = this.#o;
+    const { q, state, sort, order, offset } = this.#query;
+    const values = {
+      q, state, sort: sort === this.#o.sort ? '' : sort, order: order === 'desc' ? order : '',
+      page: offset ? String(offset / LIMIT + 1) : '', open: [...this.#open.keys()],
+    };
+    place.set(Object.fromEntries(Object.entries(values).map(([name, value]) => [prefix + name, value])));
+  }
+
   #head(column) {
     const kind = [column.numeric && 'numeric', column.wide && 'wide'].filter(Boolean).join(' ') || null;
     if (column.sortable === false) return h('th', { scope: 'col', class: kind }, column.title);
@@ -54,7 +78,7 @@ export class Table {
   }
 
   #sort(name) {
-    const again = this.#query.sort === name;
+    const again = (this.#query.sort || this.#o.columns[0].name) === name;
     this.#ask({ sort: name, order: again && this.#query.order === 'asc' ? 'desc' : 'asc', offset: 0 });
   }
 
@@ -64,14 +88,14 @@ export class Table {
     this.#typing = setTimeout(() => this.#ask({ q: this.#search.value.trim(), offset: 0 }), 120);
   }
 
-  // set changes what is asked for, by one who is not the user: a link with a search.
-  set(query) {
-    Object.assign(this.#query, query);
-    this.#search.value = this.#query.q;
+  // rewind shows the first page, after a change of the view's own filters.
+  rewind() {
+    return this.#ask({ offset: 0 });
   }
 
   #ask(change) {
     Object.assign(this.#query, change);
+    this.#save();
     return this.refresh();
   }
 
@@ -85,6 +109,7 @@ export class Table {
       const { data, changed } = await ask(`${this.#o.url}?${params}`, abort.signal);
       if (abort.signal.aborted) return;
       if (changed || data !== this.#shown) this.#show(data);
+      await Promise.all([...this.#open.keys()].map((key) => this.#loadDetails(key)));
     } catch (e) {
       if (abort.signal.aborted) return;
       if (e.code === 'gone' && this.#shown) return; // the banner says so; what was known stays
@@ -103,7 +128,7 @@ export class Table {
   #show(data) {
     this.#shown = data;
     this.#query.offset = data.offset;
-    const searched = this.#query.q || this.#query.state || data.matched !== data.total;
+    const searched = this.#query.q || this.#query.state || data.matched !== data.total || this.#o.isFiltered?.();
     this.#count.textContent = searched ? `${number(data.matched)} of ${plural(data.total, ...this.#o.what)}` : plural(data.total, ...this.#o.what);
     this.#showStates(data.states);
     const none = data.matched === 0;
@@ -121,7 +146,7 @@ export class Table {
     this.#place.textContent = `${number(data.offset + 1)}–${number(data.offset + data.items.length)} of ${number(data.matched)}`;
     const back = data.offset > 0, on = data.offset + data.items.length < data.matched;
     for (const [name, able] of [['first', back], ['previous', back], ['next', on], ['last', on]]) this.#able(this.#buttons[name], able);
-    this.#fill(data.items);
+    this.#fill();
     this.#o.shown?.(data);
   }
 
@@ -132,24 +157,26 @@ export class Table {
   }
 
   #clear() {
-    this.set({ q: '', state: '', offset: 0 });
     this.#o.cleared?.();
+    this.#search.value = '';
     this.#search.focus();
-    this.refresh();
+    this.#ask({ q: '', state: '', offset: 0 });
   }
 
   #showStates(states) {
     const all = Object.values(states).reduce((a, b) => a + b, 0);
     const options = [['', `all (${number(all)})`], ...Object.keys(states).sort().map((s) => [s, `${s} (${number(states[s])})`])];
     if (this.#query.state && !(this.#query.state in states)) options.push([this.#query.state, `${this.#query.state} (0)`]);
-    this.#states.replaceChildren(...options.map(([value, title]) => h('option', { value }, title)));
+    update(this.#states, options.map(([value, title]) => h('option', { value }, printable(title))));
     this.#states.value = this.#query.state;
   }
 
-  #fill(items) {
+  #fill() {
+    const { items } = this.#shown;
     const keys = new Set(items.map(this.#o.key));
     for (const key of this.#open.keys()) if (!keys.has(key)) this.#open.delete(key);
-    keepFocus(this.#rows, () => this.#rows.replaceChildren(...items.flatMap((row, i) => [...this.#heading(row, items[i - 1]), ...this.#row(row)])));
+    this.#save();
+    update(this.#rows, items.flatMap((row, i) => [...this.#heading(row, items[i - 1]), ...this.#row(row)]));
   }
 
   // #heading returns the heading of the row's group, unless the previous row is in the same group.
@@ -167,34 +194,35 @@ export class Table {
       const blank = c.optional && content === '';
       const kind = [c.numeric && 'numeric', c.wide && 'wide', c.long && 'long', blank && 'blank', i === 0 && 'first'].filter(Boolean).join(' ') || null;
       if (typeof content === 'string') content = text(content);
-      if (i === 0 && this.#o.details) content = this.#opener(row, key, content);
+      if (i === 0 && this.#o.details) content = this.#opener(key, content);
       return h(i === 0 ? 'th' : 'td', { class: kind, scope: i === 0 ? 'row' : null, 'data-title': c.title }, h('div', { class: 'cell' }, content));
     });
     const tr = h('tr', { 'data-key': key }, cells);
-    const opened = this.#open.get(key);
-    return opened ? [tr, opened] : [tr];
+    if (!this.#open.has(key)) return [tr];
+    const details = this.#open.get(key).cloneNode(true);
+    return [tr, h('tr', { class: 'details', 'data-key': `details of ${key}` }, h('td', { colspan: this.#o.columns.length }, details))];
   }
 
-  #opener(row, key, content) {
-    const button = h('button', { type: 'button', class: 'open', 'aria-expanded': String(this.#open.has(key)) }, h('span', { class: 'arrow', 'aria-hidden': 'true' }), h('span', {}, content));
-    button.addEventListener('click', async () => {
-      const was = this.#open.get(key);
-      button.setAttribute('aria-expanded', String(!was));
-      if (was) {
-        was.remove();
-        this.#open.delete(key);
-        return;
-      }
-      const box = h('td', { colspan: this.#o.columns.length }, note('loading', 'Loading…'));
-      const tr = h('tr', { class: 'details' }, box);
-      this.#open.set(key, tr);
-      button.closest('tr').after(tr);
-      try {
-        box.replaceChildren(await this.#o.details(row));
-      } catch (e) {
-        box.replaceChildren(failure(e));
-      }
-    });
-    return button;
+  #opener(key, content) {
+    return h('button', { type: 'button', class: 'open', 'aria-expanded': String(this.#open.has(key)), onclick: () => this.#toggle(key) },
+      h('span', { class: 'arrow', 'aria-hidden': 'true' }), h('span', {}, content));
+  }
+
+  #toggle(key) {
+    const wasOpen = this.#open.delete(key);
+    if (!wasOpen) this.#open.set(key, note('loading', 'Loading…'));
+    this.#fill();
+    if (!wasOpen) this.#loadDetails(key);
+  }
+
+  // #loadDetails runs at each refresh, because the details can change while the row stays the same.
+  async #loadDetails(key) {
+    const { signal } = this.#abort;
+    const row = this.#shown.items.find((r) => this.#o.key(r) === key);
+    const details = await this.#o.details(row, signal).catch((e) => failure(e));
+    const isWanted = !signal.aborted && this.#open.has(key) && this.#shown;
+    if (!isWanted) return;
+    this.#open.set(key, details);
+    this.#fill();
   }
 }
