@@ -146,13 +146,15 @@ func TestPageKeepsScrollPosition(t *testing.T) {
 	show(p, "endpoints")
 	click(p, ".health summary")
 	p.Eval(`document.querySelector(".health summary").focus(); scrollTo(0, 900)`, nil)
+	const pagerTop = `document.querySelector(".pager").getBoundingClientRect().top`
+	p.Eval(`window.pagerTop = `+pagerTop, nil)
 	f.set(func() {
 		f.status.Checks = append(f.status.Checks, api.Check{Name: "dns", State: api.OK, Reason: "7 names"})
 	})
 	p.Until(timeout, "the health line is updated", has(".checks", "7 names"))
-	var position []any
-	p.Eval(`[scrollY, document.activeElement.matches(".health[open] summary")]`, &position)
-	wantEqual(t, "the scroll position, and the focus on the open health line", position, []any{900.0, true})
+	var kept []bool
+	p.Eval(`[Math.abs(`+pagerTop+` - window.pagerTop) < 2, document.activeElement.matches(".health[open] summary")]`, &kept)
+	wantEqual(t, "the table stays in place, and the open health line keeps the focus", kept, []bool{true, true})
 	if t.Failed() {
 		return
 	}

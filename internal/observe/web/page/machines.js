@@ -42,12 +42,12 @@ function footer(data, machines) {
 
 const columns = [
   { name: 'name', title: 'Node', cell: (m) => [h('a', { href: href('machines', { from: m.name }) }, text(m.name)), m.self ? tag('this node') : null, m.nat ? tag('NAT') : null] },
-  { name: 'path', title: 'Path', cell: (m) => (m.path ? pathBadge(m.path) : '') },
+  { name: 'path', title: 'Path', optional: true, cell: (m) => (m.path ? pathBadge(m.path) : '') },
   { name: 'why', title: 'Why', sortable: false, wide: true, cell: (m) => m.why ?? '' },
   { name: 'status', title: 'Status', cell: (m) => chip(m.status) },
-  { name: 'machine', title: 'Machine', cell: (m) => (m.machine ? chip(m.machine) : '') },
-  { name: 'rtt', title: 'RTT', numeric: true, cell: (m) => (m.roundTripMs && condition(m) !== 'dead' ? milliseconds(m.roundTripMs) : '') },
-  { name: 'answer', title: 'Last answer', numeric: true, cell: lastAnswer },
+  { name: 'machine', title: 'Machine', optional: true, cell: (m) => (m.machine ? chip(m.machine) : '') },
+  { name: 'rtt', title: 'RTT', numeric: true, optional: true, cell: (m) => (m.roundTripMs && condition(m) !== 'dead' ? milliseconds(m.roundTripMs) : '') },
+  { name: 'answer', title: 'Last answer', numeric: true, optional: true, cell: lastAnswer },
   { name: 'address', title: 'Address', cell: (m) => m.address },
   { name: 'role', title: 'Role', wide: true, cell: (m) => m.role },
 ];

@@ -26,13 +26,18 @@ function quorum(stats, peers) {
 
 const figure = (title, value, more) => h('div', { class: 'figure' }, h('dt', {}, title), h('dd', {}, value), more ? h('dd', { class: 'more' }, more) : null);
 
+function lastContact({ state, lastContactMs }) {
+  if (state === 'leader') return 'this node';
+  return Number.isFinite(lastContactMs) ? `heard ${milliseconds(lastContactMs)} ago` : 'never heard';
+}
+
 function draw({ stats, peers }) {
   const behind = stats.lastIndex - stats.appliedIndex;
   return [
     stats.error ? note('error', 'Raft was stopped on this node', printable(stats.error)) : null,
     h('section', { class: 'card', 'aria-labelledby': 'raft-title' }, h('div', { class: 'card-head' }, h('h2', { id: 'raft-title' }, 'Quorum')), quorum(stats, peers),
       h('dl', { class: 'figures' },
-        figure('Leader', text(stats.leader || 'none'), stats.state === 'leader' ? 'this node' : `heard ${milliseconds(stats.lastContactMs)} ago`),
+        figure('Leader', text(stats.leader || 'none'), lastContact(stats)),
         figure('Term', number(stats.term), `generation ${number(stats.generation)}`),
         figure('Applied', number(stats.appliedIndex), behind > 0 ? `${number(behind)} behind its log` : 'all of its log'),
         figure('Committed', number(stats.commitIndex)),
