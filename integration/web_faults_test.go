@@ -32,7 +32,8 @@ func TestWebHungAgent(t *testing.T) {
 	p.Eval(`setTimeout(() => { window.link10s = document.getElementById("link").innerText; }, 10000)`, nil)
 	p.Until(quiet, "ten seconds have passed", `window.link10s`)
 	var link string
-	if p.Eval(`window.link10s`, &link); link != "Out of date" {
+	p.Eval(`window.link10s`, &link)
+	if link != "Out of date" {
 		t.Errorf("the page says %q after ten seconds, want Out of date", link)
 	}
 	for _, position := range []string{"300", "0", "document.body.scrollHeight"} {
