@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"stellar.io/stellar/agent/labels"
@@ -53,11 +52,11 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 
 // unattachable returns a rejection if the container's network mode or runtime rules out every Stellar network.
 func unattachable(c *events.Container) *labels.RejectError {
-	switch {
+	switch sandbox := sandboxRuntime(c); {
 	case c.NetNS == events.NetNSHost:
 		return labels.Reject("host-network", "host network: the container shares the host's namespace")
-	case strings.HasPrefix(c.Runtime, "io.containerd.runsc"), strings.HasPrefix(c.Runtime, "io.containerd.kata"):
-		return labels.Reject("runtime", "runtime: %s does not use the kernel's network namespaces", labels.Printable(c.Runtime))
+	case sandbox != "":
+		return labels.Reject("runtime", "runtime: %s does not use the kernel's network namespaces", labels.Printable(sandbox))
 	}
 	return nil
 }

@@ -87,6 +87,8 @@ type Container struct {
 	Labels map[string]string
 	// Runtime is the runtime's name, such as io.containerd.runc.v2.
 	Runtime string
+	// RuntimeBinary is the program that runc's shim runs, as with `ctr run --runc-binary`. It is empty for the default.
+	RuntimeBinary string
 	// CNI is true where the container has or will have a CNI network: its label
 	// nerdctl/networks names one, or it bears ctr's CNI extension. Look also sets it for a
 	// network of Docker's.
