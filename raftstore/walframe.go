@@ -113,7 +113,8 @@ func decodeEntries(b []byte) (entries []*raft.Log, valid bool) {
 		}
 		dataEnd := uint64(be.Uint32(b[29:]))
 		end := dataEnd + uint64(be.Uint32(b[33:]))
-		if b = b[walEntryHead:]; end > uint64(len(b)) {
+		b = b[walEntryHead:]
+		if end > uint64(len(b)) {
 			return nil, false
 		}
 		l.Data, l.Extensions = b[:dataEnd:dataEnd], b[dataEnd:end:end]
