@@ -108,7 +108,8 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	}
 	side := trace.Side(f)
 	side.Counters, side.Probe, side.Port = counters, probe, p.inspectListeners(f, place)
-	if missed := inspectCaptures(f, place); f.Answering {
+	missed := inspectCaptures(f, place)
+	if f.Answering {
 		side.Enter = append(side.Enter, missed...)
 	} else {
 		side.Leave = slices.Concat(missed, side.Leave)
