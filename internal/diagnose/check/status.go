@@ -38,8 +38,8 @@ func (j *judgement) explainsStatus(c api.Check) bool {
 	return false
 }
 
-// statusCheck reports a failed status check as its row in cause.Kinds says. The first three cases are the checks whose
-// findings have another code or subject.
+// statusCheck reports a failed status check as its row in cause.Kinds says. The cases that name a check are the
+// exceptions to that rule.
 func (j *judgement) statusCheck(c api.Check) {
 	problem, fix := c.Parts()
 	fix = cmp.Or(fix, hint.AgentLog().String())

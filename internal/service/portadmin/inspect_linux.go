@@ -57,12 +57,8 @@ func (b *Backend) inspectLocally(ctx context.Context, p *service.Parts, q api.Po
 				r.Problem = b.withFix(ctx, p, r)
 			}
 			in := inspection{Parts: p, route: r, listener: d.ByName(r.Node), query: q, node: b.Name, firewall: rules}
-			found, severity := in.run(ctx, listens, hasContainer)
 			out[i] = describe(r)
-			out[i].Problem = problem(out[i], b.Name, found)
-			if found.Code != "" {
-				out[i].Problem.Severity = severity
-			}
+			out[i].Problem = problem(out[i], b.Name, in.run(ctx, listens, hasContainer))
 		})
 	}
 	tasks.Wait()
@@ -82,32 +78,33 @@ func (b *Backend) withFix(ctx context.Context, p *service.Parts, r forwards.Rout
 }
 
 // run performs the checks that apply to this node, in the order of the packet's path, and returns the first problem.
-func (in inspection) run(ctx context.Context, listens, hasContainer bool) (found cause.Finding, severity string) {
+func (in inspection) run(ctx context.Context, listens, hasContainer bool) (found cause.Finding) {
 	for _, step := range []struct {
 		applies  bool
-		severity string
+		severity cause.Severity
 		find     func(context.Context) cause.Finding
 	}{
-		{true, api.SeverityError, in.setupProblem},
-		{listens && in.query.Client.IsValid(), api.SeverityError, in.listenerAdmits},
-		{!listens, api.SeverityError, in.targetAdmits},
-		{hasContainer, api.SeverityError, in.socket},
-		{hasContainer && in.query.Probe, api.SeverityError, in.externalService},
-		{listens && in.query.Probe, api.SeverityError, in.probeTarget},
-		{listens && in.query.Probe, api.SeverityWarning, in.listenerFirewall},
-		{!listens && in.query.Probe, api.SeverityWarning, in.targetFirewall},
-		{listens, api.SeverityWarning, in.portConflict},
-		{!listens && in.query.Probe, api.SeverityWarning, in.probeFromOutside},
+		{true, cause.Error, in.setupProblem},
+		{listens && in.query.Client.IsValid(), cause.Error, in.listenerAdmits},
+		{!listens, cause.Error, in.targetAdmits},
+		{hasContainer, cause.Error, in.socket},
+		{hasContainer && in.query.Probe, cause.Error, in.externalService},
+		{listens && in.query.Probe, cause.Error, in.probeTarget},
+		{listens && in.query.Probe, cause.Warning, in.listenerFirewall},
+		{!listens && in.query.Probe, cause.Warning, in.targetFirewall},
+		{listens, cause.Warning, in.portConflict},
+		{!listens && in.query.Probe, cause.Warning, in.probeFromOutside},
 	} {
 		if !step.applies {
 			continue
 		}
 		found = step.find(ctx)
 		if found.Code != "" {
-			return found, step.severity
+			found.Severity = step.severity
+			return found
 		}
 	}
-	return found, ""
+	return found
 }
 
 func finding(code, fix, format string, args ...any) cause.Finding {

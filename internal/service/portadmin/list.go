@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/apifinding"
 	"stellar.io/stellar/ipam"
 )
 
@@ -164,14 +165,13 @@ func samePort(a, b api.PortForward) bool {
 	return a.Node == b.Node && a.PublishedPort == b.PublishedPort
 }
 
-// problem converts a node's finding about a port to an API finding with error severity. It returns nil for the zero
-// finding.
+// problem converts a node's finding about a port to an API finding. It returns nil for the zero finding.
 func problem(f api.PortForward, node string, found cause.Finding) *api.CheckFinding {
 	if found.Code == "" {
 		return nil
 	}
-	return &api.CheckFinding{
-		Severity: api.SeverityError, Code: found.Code, Node: node, Subject: f.Node + ":" + f.Listen(), Origin: found.Subject,
-		Message: found.Message, Mend: hint.Checked(found.Mend), Caveat: api.Caveat(found.Caveat),
-	}
+	out := apifinding.ForReport(found)
+	out.Node, out.Subject, out.Origin = node, f.Node+":"+f.Listen(), found.Subject
+	out.Mend = hint.Checked(out.Mend)
+	return &out
 }

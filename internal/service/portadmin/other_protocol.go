@@ -82,8 +82,8 @@ func withWarning(f api.PortForward, found cause.Finding) api.PortForward {
 	switch {
 	case found.Code == "":
 	case f.Warning == nil:
+		found.Severity = cause.Warning
 		f.Warning = problem(f, f.Node, found)
-		f.Warning.Severity = api.SeverityWarning
 	default:
 		f.Warning.Message += "; " + found.Message
 		f.Warning.Mend += "; " + found.Mend
