@@ -187,7 +187,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 // checkDockerHealth warns while the results of Docker's health checks are not known.
 func (n *Node) checkDockerHealth() []api.Check {
 	if p := n.current(); p != nil {
-		if err := p.DockerHealth.Err(); err != nil {
+		if err := p.DockerHealth.HealthErr(); err != nil {
 			return []api.Check{{Name: cause.DockerHealth, State: api.Warn, Reason: "unhealthy containers stay in DNS answers, because Docker does not answer: " + err.Error()}}
 		}
 	}

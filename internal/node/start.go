@@ -136,7 +136,9 @@ func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
 func (n *Node) prepareNames(ctx context.Context, g *errgroup.Group, p *parts) {
 	c := n.opts.Config
 	offers := n.newAnnouncer(p)
-	p.DockerHealth = dockerstate.NewHealthWatcher(c.Docker.Address, offers.Changed)
+	p.DockerHealth = dockerstate.NewFollower(dockerstate.FollowerConfig{
+		Socket: c.Docker.Address, HealthChanged: offers.Changed, ListChanged: n.ContainersChanged,
+	})
 	p.offers.Store(offers)
 	p.LocalNames, p.DNSNotice = offers.Local, offers.Notice
 	p.relays = feeder.NewRelayKeeper(control.SocketOf(c.SocketPath()), n.log)

@@ -21,7 +21,7 @@ func TestExitedByItself(t *testing.T) {
 		"kill:28 stop die:1":               false,
 		"kill:1 die:3 destroy":             false,
 	} {
-		w := NewHealthWatcher("", func() {})
+		w := newHealthCache(func() {})
 		for text := range strings.FieldsSeq(events) {
 			action, number, _ := strings.Cut(text, ":")
 			event := containerEvent{Action: action, TimeNano: started.Add(time.Second).UnixNano()}

@@ -1,10 +1,10 @@
 package dockerstate
 
 import (
-	"context"
 	"encoding/json"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
@@ -15,7 +15,7 @@ type Health uint8
 
 const (
 	// Healthy means that the health check passes or is being ignored. Health checks are ignored if every attempt to
-	// reach dockerd has failed, because no results are available then. HealthWatcher.Err reports that failure.
+	// reach dockerd has failed, because no results are available then. Follower.HealthErr reports that failure.
 	Healthy Health = iota
 	// Unhealthy means that Docker reports the container as "unhealthy" or as still "starting".
 	Unhealthy
@@ -23,18 +23,12 @@ const (
 	HealthUnknown
 )
 
-const (
-	healthRetry = time.Second
-	// maxShutdown is how long dockerd may take to stop after it has closed its API.
-	maxShutdown = 2 * time.Minute
-)
-
-// HealthWatcher tracks the health checks of Docker's containers. It uses Docker's API, because dockerd keeps the
-// results in memory. It does not connect until Health or Paused is called.
-type HealthWatcher struct {
-	api     *API
-	changed func()
-	asked   chan struct{}
+// healthCache is the part of a Follower that tracks the containers' health checks. It is filled from Docker's API,
+// because dockerd keeps the results in memory. While dockerd restarts, it keeps the last known results.
+type healthCache struct {
+	onChange func()
+	asked    chan struct{} // signalled by each call of Health and Paused
+	wasAsked atomic.Bool
 
 	mu      sync.Mutex      // guards the fields below
 	healthy map[string]bool // keyed by container ID; nil until dockerd first answers
@@ -44,160 +38,150 @@ type HealthWatcher struct {
 	resumed  map[string]time.Time
 	paused   map[string]bool
 	exits    exitLog
-	err      error     // the error that ended the last connection to dockerd
+	err      error     // why the last connection to dockerd has ended, or was not attempted
 	lastCall time.Time // when Health was last called
 	newest   time.Time // the latest container start time that was passed to Health
 }
 
-// NewHealthWatcher returns a watcher for the dockerd that listens on socket. The watcher runs the callback `changed`
-// whenever a container's health or pause state may have changed. The callback must not block.
-func NewHealthWatcher(socket string, changed func()) *HealthWatcher {
-	return &HealthWatcher{api: NewAPI(socket), changed: changed, asked: make(chan struct{}, 1), resumed: map[string]time.Time{}, exits: exitLog{}}
+func newHealthCache(onChange func()) *healthCache {
+	return &healthCache{onChange: onChange, asked: make(chan struct{}, 1), resumed: map[string]time.Time{}, exits: exitLog{}}
+}
+
+// ask makes the Follower connect, and report changes.
+func (c *healthCache) ask() {
+	c.wasAsked.Store(true)
+	chans.Notify(c.asked)
+}
+
+func (c *healthCache) changed() {
+	if c.wasAsked.Load() {
+		c.onChange()
+	}
 }
 
 // Health returns the health of a running container that has a health check. It does not block.
-func (w *HealthWatcher) Health(id string, started time.Time) Health {
-	chans.Notify(w.asked)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.lastCall = time.Now()
-	if started.After(w.newest) {
-		w.newest = started
+func (c *healthCache) Health(id string, started time.Time) Health {
+	c.ask()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastCall = time.Now()
+	if started.After(c.newest) {
+		c.newest = started
 	}
 	switch {
-	case w.healthy[id], started.Before(w.resumed[id]), w.healthy == nil && w.err != nil:
+	case c.healthy[id], started.Before(c.resumed[id]), c.healthy == nil && c.err != nil:
 		return Healthy
-	case w.healthy == nil:
+	case c.healthy == nil:
 		return HealthUnknown
 	}
 	return Unhealthy
 }
 
 // Paused reports whether a container is paused. It does not block.
-func (w *HealthWatcher) Paused(id string) bool {
-	chans.Notify(w.asked)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.paused[id]
+func (c *healthCache) Paused(id string) bool {
+	c.ask()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.paused[id]
 }
 
 // ExitedByItself reports whether the container exited without being asked to stop. Only exits after the given start
-// time count. An exit is missed if the watcher was disconnected from dockerd at the time. ExitedByItself does not
+// time count. An exit is missed if the follower was disconnected from dockerd at the time. ExitedByItself does not
 // block.
-func (w *HealthWatcher) ExitedByItself(id string, started time.Time) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.exits[id].ownExit.After(started)
+func (c *healthCache) ExitedByItself(id string, started time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.exits[id].ownExit.After(started)
 }
 
-// Err explains why health checks are being ignored, or returns nil. It returns the last connection error if both of
+// HealthErr explains why health checks are being ignored, or returns nil. It returns the last connection error if both of
 // these conditions hold:
-//   - The watcher has never reached dockerd.
+//   - The follower has never reached dockerd.
 //   - Health was called in the last few seconds, which shows that the results are still needed.
-func (w *HealthWatcher) Err() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.healthy != nil || time.Since(w.lastCall) > 5*healthRetry {
+func (c *healthCache) HealthErr() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.healthy != nil || time.Since(c.lastCall) > 5*reconnectInterval {
 		return nil
 	}
-	return w.err
+	return c.err
 }
 
-// Run follows dockerd's health events until ctx ends. While dockerd restarts, Health returns the last known results.
-func (w *HealthWatcher) Run(ctx context.Context) error {
-	for chans.Wait(ctx, w.asked) {
-		pid := w.api.DaemonPID()
-		err := w.follow(ctx)
-		w.mu.Lock()
-		w.err = err
-		answered := w.healthy != nil
-		for id := range w.healthy {
-			w.resumed[id] = time.Now()
-		}
-		w.mu.Unlock()
-		w.changed()
-		for lost := time.Now(); chans.Sleep(ctx, healthRetry); {
-			if !answered || w.daemonIsBack(pid, lost) {
-				break
-			}
-		}
+// setErr records why the Follower is not connected. Only the first failure can change a result of Health.
+func (c *healthCache) setErr(err error) {
+	c.mu.Lock()
+	isFirst := c.err == nil
+	c.err = err
+	c.mu.Unlock()
+	if isFirst {
+		c.changed()
 	}
-	return nil
 }
 
-// daemonIsBack reports whether dockerd is running again after a disconnection. `pid` identifies the previous dockerd
-// process. `lost` is the time of the disconnection.
-func (w *HealthWatcher) daemonIsBack(pid string, lost time.Time) bool {
-	now := w.api.DaemonPID()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.newest.After(lost) {
-		return true
+// disconnect notes which containers were healthy when the event stream ended.
+func (c *healthCache) disconnect() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id := range c.healthy {
+		c.resumed[id] = time.Now()
 	}
-	shutdownIsOver := now != pid || time.Since(lost) > maxShutdown
-	return now != "" && shutdownIsOver
 }
 
-// follow keeps the cached container states up to date until dockerd's event stream ends.
-//
-// Never send a request in response to an event. dockerd may be shutting down, and a new connection would make systemd
-// restart it through docker.socket.
-func (w *HealthWatcher) follow(ctx context.Context) error {
-	return w.api.stream(ctx, "/events", `{"type":["container"],"event":["health_status","die","pause","unpause","kill","stop","destroy"]}`, func(events *json.Decoder) error {
-		if err := w.api.stream(ctx, "/containers/json", `{"status":["running","paused"]}`, w.store); err != nil {
-			return err
-		}
-		for {
-			var event containerEvent
-			if err := events.Decode(&event); err != nil {
-				return err
-			}
-			w.apply(event)
-			w.changed()
-		}
-	})
+// startedAfter reports whether Health was called for a container that has started after t.
+func (c *healthCache) startedAfter(t time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.newest.After(t)
 }
 
-// apply updates a container's state for one Docker event. A container that was healthy before a pause is still healthy
-// afterwards.
-func (w *HealthWatcher) apply(event containerEvent) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.exits.apply(event)
-	switch id := event.Actor.ID; event.Action {
-	case "kill", "stop", "destroy": // Ignore these events, because "die" reports when a container actually exits.
-	case "pause":
-		w.paused[id] = true
-	case "unpause":
-		delete(w.paused, id)
-	case "health_status: healthy":
-		w.healthy[id] = true
+// apply updates a container's state for one Docker event, and reports a change of its health or its pause.
+func (c *healthCache) apply(event containerEvent) {
+	if c.update(event) {
+		c.changed()
+	}
+}
+
+// update is apply without the callback. A container that was healthy before a pause is still healthy afterwards.
+func (c *healthCache) update(event containerEvent) (concernsHealth bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.exits.apply(event)
+	switch id, action := event.Actor.ID, event.Action; {
+	case action == "pause":
+		c.paused[id] = true
+	case action == "unpause":
+		delete(c.paused, id)
+	case action == "health_status: healthy":
+		c.healthy[id] = true
+	case action == "die", strings.HasPrefix(action, "health_status"):
+		delete(c.healthy, id)
+		delete(c.resumed, id)
+		delete(c.paused, id)
 	default:
-		delete(w.healthy, id)
-		delete(w.resumed, id)
-		delete(w.paused, id)
+		return false
 	}
+	return true
 }
 
 // store decodes dockerd's list of containers, and replaces the cached health and pause states.
-func (w *HealthWatcher) store(body *json.Decoder) error {
+func (c *healthCache) store(body *json.Decoder) error {
 	var list []struct{ ID, State, Status string }
 	if err := body.Decode(&list); err != nil {
 		return err
 	}
-	defer w.changed()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	before := w.resumed
-	w.healthy, w.paused, w.resumed = map[string]bool{}, map[string]bool{}, map[string]time.Time{}
-	for _, c := range list {
+	defer c.changed()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.resumed
+	c.healthy, c.paused, c.resumed = map[string]bool{}, map[string]bool{}, map[string]time.Time{}
+	for _, l := range list {
 		switch {
-		case c.State == "paused":
-			w.paused[c.ID] = true
-		case strings.HasSuffix(c.Status, "(healthy)"):
-			w.healthy[c.ID] = true
-		case strings.HasSuffix(c.Status, "starting)"):
-			w.resumed[c.ID] = before[c.ID]
+		case l.State == "paused":
+			c.paused[l.ID] = true
+		case strings.HasSuffix(l.Status, "(healthy)"):
+			c.healthy[l.ID] = true
+		case strings.HasSuffix(l.Status, "starting)"):
+			c.resumed[l.ID] = before[l.ID]
 		}
 	}
 	return nil

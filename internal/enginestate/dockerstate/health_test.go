@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -20,7 +19,7 @@ import (
 func TestHealthWatcher(t *testing.T) {
 	t.Parallel()
 	dir, started := t.TempDir(), time.Now()
-	w := NewHealthWatcher(filepath.Join(dir, "d.sock"), func() {})
+	w := NewFollower(FollowerConfig{Socket: filepath.Join(dir, "d.sock"), HealthChanged: func() {}, ListChanged: func() {}})
 	becomes := func(want Health) {
 		t.Helper()
 		wait.Until(t, "the health follows", func() error {
@@ -35,7 +34,7 @@ func TestHealthWatcher(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- w.Run(ctx) }()
 	becomes(Healthy)
-	if w.Err() == nil {
+	if w.HealthErr() == nil {
 		t.Error("no error without a socket")
 	}
 
@@ -44,7 +43,7 @@ func TestHealthWatcher(t *testing.T) {
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		requests.Add(1)
 		if r.URL.Path != "/events" {
-			// A failed write shows up as an error in the watcher.
+			// A failed write shows up as an error in the follower.
 			_, _ = fmt.Fprint(out, `[{"Id":"db","Status":"Up 1 minute (healthy)"},{"Id":"web","Status":"Up 1 minute (health: starting)"},{"Id":"job","State":"paused"}]`)
 			return
 		}
@@ -70,6 +69,7 @@ func TestHealthWatcher(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+	writePID(t, w, "41")
 	becomes(Unhealthy)
 	if w.Health("db", started) != Healthy {
 		t.Error("the listed container is not healthy")
@@ -83,16 +83,14 @@ func TestHealthWatcher(t *testing.T) {
 		}
 	}
 
-	// Simulate a stop of dockerd. The watcher must not reconnect, because systemd would then restart dockerd.
+	// Simulate a stop of dockerd. The follower must not reconnect, because systemd would then restart dockerd.
 	events <- ""
-	for end := time.Now().Add(2 * healthRetry); time.Now().Before(end); time.Sleep(healthRetry / 10) {
-		if got := w.Health("web", started); got != Healthy || requests.Load() != 2 || w.Err() != nil {
-			t.Fatalf("while dockerd is stopped: health %d, %d requests, %v", got, requests.Load(), w.Err())
+	for end := time.Now().Add(2 * reconnectInterval); time.Now().Before(end); time.Sleep(reconnectInterval / 10) {
+		if got := w.Health("web", started); got != Healthy || requests.Load() != 2 || w.HealthErr() != nil {
+			t.Fatalf("while dockerd is stopped: health %d, %d requests, %v", got, requests.Load(), w.HealthErr())
 		}
 	}
-	if err := os.WriteFile(filepath.Join(dir, "docker.pid"), []byte("42"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writePID(t, w, "42")
 	wait.Until(t, "a container that has started since is not healthy yet", func() error {
 		if w.Health("web", time.Now()) != Unhealthy {
 			return errors.New("it is healthy")

@@ -12,17 +12,26 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// mockDaemon returns a client for a mock of dockerd that streams the events, and passes all other requests to handle.
-func mockDaemon(t *testing.T, events <-chan string, handle http.HandlerFunc) *API {
+// mockDaemon returns a Follower of a running mock of dockerd. The mock streams the events, and lists no health checks. It
+// passes all other requests for containers to handle.
+func mockDaemon(t *testing.T, events <-chan string, listChanged func(), handle http.HandlerFunc) *Follower {
 	listener, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/", handle)
+	mux.HandleFunc("/info", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "{}") })
+	mux.HandleFunc("/containers/", func(w http.ResponseWriter, r *http.Request) {
+		if isHealthListing(r) {
+			fmt.Fprintln(w, "[]")
+		} else {
+			handle(w, r)
+		}
+	})
 	mux.HandleFunc("/events", func(w http.ResponseWriter, r *http.Request) {
 		for http.NewResponseController(w).Flush() == nil {
 			select {
@@ -36,7 +45,10 @@ func mockDaemon(t *testing.T, events <-chan string, handle http.HandlerFunc) *AP
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux}}
 	server.Start()
 	t.Cleanup(server.Close)
-	return NewAPI(listener.Addr().String())
+	w := NewFollower(FollowerConfig{Socket: listener.Addr().String(), HealthChanged: func() {}, ListChanged: listChanged})
+	writePID(t, w, "1")
+	runFollower(t, w)
+	return w
 }
 
 // lateConn imitates a busy machine, on which a thread continues long after its write has completed.
@@ -49,16 +61,14 @@ func (c lateConn) Write(b []byte) (int, error) {
 
 func TestSessionOnBusyMachine(t *testing.T) {
 	t.Parallel()
-	api := mockDaemon(t, nil, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "[]") })
-	dial := api.dial
-	api.dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+	w := mockDaemon(t, nil, func() {}, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "[]") })
+	dial := w.api.dial
+	w.api.dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := dial(ctx, "", "")
 		return lateConn{conn}, err
 	}
-	s := api.OpenSession(t.Context(), wait.Timeout, func() {})
-	defer s.Close()
 	for i := range 3 {
-		if _, err := s.List(t.Context()); err != nil {
+		if _, err := listWhenAnswered(t.Context(), w); err != nil {
 			t.Fatalf("listing %d: %v", i, err)
 		}
 	}
@@ -68,12 +78,11 @@ func TestSessionCallIsCanceled(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	s := mockDaemon(t, nil, func(_ http.ResponseWriter, r *http.Request) {
+	w := mockDaemon(t, nil, func() {}, func(_ http.ResponseWriter, r *http.Request) {
 		cancel()
 		<-r.Context().Done()
-	}).OpenSession(t.Context(), wait.Timeout, func() {})
-	defer s.Close()
-	if _, err := s.List(ctx); !errors.Is(err, context.Canceled) || errors.Is(err, ErrSessionEnded) {
+	})
+	if _, err := listWhenAnswered(ctx, w); !errors.Is(err, context.Canceled) || errors.Is(err, errSessionEnded) {
 		t.Errorf("got %v, want only the context's error", err)
 	}
 }
@@ -85,7 +94,7 @@ func TestSessionListsPause(t *testing.T) {
 	var actual, listed atomic.Value
 	listed.Store("running")
 	events, changed := make(chan string), make(chan struct{}, 1)
-	s := mockDaemon(t, events, func(w http.ResponseWriter, r *http.Request) {
+	w := mockDaemon(t, events, func() { chans.Notify(changed) }, func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/containers/json":
 			fmt.Fprintf(w, `[{"Id":"web","State":%q}]`, listed.Load())
@@ -95,14 +104,48 @@ func TestSessionListsPause(t *testing.T) {
 		default:
 			http.NotFound(w, r)
 		}
-	}).OpenSession(t.Context(), wait.Timeout, func() { changed <- struct{}{} })
-	defer s.Close()
+	})
+	if _, err := listWhenAnswered(t.Context(), w); err != nil {
+		t.Fatal(err)
+	}
+	hasNoted := func(id string) bool {
+		w.session.mu.Lock()
+		defer w.session.mu.Unlock()
+		return w.session.pauses[id]
+	}
 	for _, step := range []struct{ action, id, want string }{{"pause", "web", "paused"}, {"unpause", "web", "running"}, {"pause", "removed", "running"}} {
 		actual.Store(step.want)
 		events <- fmt.Sprintf(`{"Action":%q,"Actor":{"ID":%q}}`, step.action, step.id)
-		<-changed
-		if list, err := s.List(t.Context()); err != nil || list[0].State != step.want {
+		for !hasNoted(step.id) { // A late subscription causes a callback too.
+			<-changed
+		}
+		if list, _, err := w.List(t.Context()); err != nil || list[0].State != step.want {
 			t.Errorf("after the %s of %s: %+v: %v", step.action, step.id, list, err)
 		}
+	}
+}
+
+// TestEventsOutlastListings imitates dockerd's shutdown, which closes the connection for listings while containers still
+// exit.
+func TestEventsOutlastListings(t *testing.T) {
+	t.Parallel()
+	var listings atomic.Int32
+	events := make(chan string)
+	w := mockDaemon(t, events, func() {}, func(http.ResponseWriter, *http.Request) {
+		listings.Add(1)
+		panic(http.ErrAbortHandler)
+	})
+	if _, err := listWhenAnswered(t.Context(), w); !errors.Is(err, errSessionEnded) {
+		t.Fatalf("got %v, want a closed connection", err)
+	}
+	events <- `{"Action":"pause","Actor":{"ID":"web"}}`
+	wait.Until(t, "the event arrives", func() error {
+		if !w.Paused("web") {
+			return errors.New("web is not paused")
+		}
+		return nil
+	})
+	if _, _, err := w.List(t.Context()); !errors.Is(err, ErrStopped) || listings.Load() != 1 {
+		t.Errorf("after %d listings: got %v, want ErrStopped without a second listing", listings.Load(), err)
 	}
 }

@@ -21,7 +21,7 @@ type singleConn struct {
 	responses *bufio.Reader
 }
 
-// RoundTrip reads the whole response. It returns ErrSessionEnded if the connection is broken. If the request's context
+// RoundTrip reads the whole response. It returns errSessionEnded if the connection is broken. If the request's context
 // ends first, RoundTrip closes the connection and returns the context's error.
 func (c *singleConn) RoundTrip(request *http.Request) (*http.Response, error) {
 	ctx := request.Context()
@@ -38,7 +38,7 @@ func (c *singleConn) RoundTrip(request *http.Request) (*http.Response, error) {
 		return nil, ctx.Err()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrSessionEnded, err)
+		return nil, fmt.Errorf("%w: %w", errSessionEnded, err)
 	}
 	return response, nil
 }

@@ -64,8 +64,7 @@ func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 	if err != nil || !chans.Wait(ctx, p.Agent.Settled()) {
 		return
 	}
-	docker := &dockerFollower{dockerLister: &inv.docker, changed: inv.ContainersChanged}
-	defer docker.close()
+	docker := followedDocker{&inv.docker, p.DockerHealth}
 	started := time.Now()
 	for previous := new(Snapshot); ; {
 		begin := time.Now()
