@@ -148,7 +148,7 @@ const dnsAnswers = "answering at "
 // checkNames says whether this node's containers get answers.
 func (n *Node) checkNames(ctx context.Context) api.Check {
 	c := n.opts.Config
-	out := api.Check{Name: "dns", State: api.OK}
+	out := api.Check{Name: cause.CheckDNS, State: api.OK}
 	if !c.DNS.Enabled {
 		out.Reason = "disabled: container names do not resolve"
 		return out
@@ -188,7 +188,8 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 func (n *Node) checkDockerHealth() []api.Check {
 	if p := n.current(); p != nil {
 		if err := p.DockerHealth.HealthErr(); err != nil {
-			return []api.Check{{Name: cause.DockerHealth, State: api.Warn, Reason: "unhealthy containers stay in DNS answers, because Docker does not answer: " + err.Error()}}
+			check := api.Check{Name: cause.DockerHealth, State: api.Warn, Reason: "unhealthy containers stay in DNS answers, because Docker does not answer: " + err.Error()}
+			return []api.Check{check.WithFix("name Docker's socket: " + hint.SetConfig("docker.address", "SOCKET").String())}
 		}
 	}
 	return nil

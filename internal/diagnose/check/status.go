@@ -50,8 +50,6 @@ func (j *judgement) statusCheck(c api.Check) {
 		j.warn(c.Name, "raft", problem, fix)
 	case c.Name == cause.CheckAddresses && c.State == api.Err:
 		j.error(cause.SubnetFull, j.f.Subnet.String(), problem, fix)
-	case c.Name == cause.DockerHealth:
-		j.warn(c.Name, j.f.Node, problem, "name Docker's socket: "+hint.SetConfig("docker.address", "SOCKET").String())
 	case report == cause.AsWarning:
 		j.warn(c.Name, j.f.Node, problem, fix)
 	case report == cause.AsError:
