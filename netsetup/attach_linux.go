@@ -43,9 +43,9 @@ type endpointLinks struct {
 	node    *nodeLinks
 	fast    *fastPath
 
-	remove   *batcher[int]        // deletes host ends by index
-	flush    *batcher[netip.Addr] // deletes the conntrack and neighbour entries of addresses
-	watching atomic.Bool          // Run receives link notifications
+	remove   *batcher[int] // deletes host ends by index
+	stale    staleAddrs
+	watching atomic.Bool // Run receives link notifications
 }
 
 // want returns the kernel state that an endpoint must have now.
@@ -89,6 +89,7 @@ func (n *Network) Attach(ctx context.Context, spec Spec) (Endpoint, Timing, erro
 	start := time.Now()
 	var t Timing
 	var ep Endpoint
+	n.FlushIfStale(spec.Addr)
 	err := n.prepare(ctx)
 	switch {
 	case err != nil:

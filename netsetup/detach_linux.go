@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net/netip"
 	"os"
 	"syscall"
 	"time"
@@ -31,8 +30,8 @@ const (
 )
 
 // Detach takes an owner's interface away. When it returns nil the host's link is
-// confirmed gone, so the address is off the wire, and the kernel has forgotten
-// connections and neighbours of the address. An owner that is not attached is no
+// confirmed gone, so the address is off the wire. Its conntrack entries are deleted
+// later; see MarkStale. An owner that is not attached is no
 // error. Where the container's process has exited, Detach first gives the dying
 // namespace up to 200 ms to take the link along; concurrent calls share the
 // cost of the deletes. Errors: ErrNotGone, or the kernel's.
@@ -90,27 +89,11 @@ func (ls *endpointLinks) detach(ctx context.Context, owner ipam.Owner) error {
 	if err := ls.filters.guard.revoke(ep.HostIndex); err != nil {
 		return err
 	}
-	ls.forget(ep.Addr)
+	ls.stale.add(ep.Addr)
+	if err := ls.deleteHostEntries(ep.Addr); err != nil { // The flush tries again.
+		ls.log.Warn("cannot delete the neighbour entries of a detached address", "address", ep.Addr, "err", err)
+	}
 	return nil
-}
-
-// Forget has the kernel forget connections and neighbours of an address that no
-// endpoint has any more. Call it before somebody else may get the address: a namespace
-// that dies takes its link along, and then there is nothing to detach. It costs nothing
-// where Detach has done it.
-func (n *Network) Forget(a netip.Addr) { n.links.forget(a) }
-
-func (ls *endpointLinks) forget(a netip.Addr) {
-	if err := ls.fast.refresh(a, nil); err != nil { // the entry names a link that is gone, so it passes nothing
-		ls.log.Warn("cannot remove a released address from the fast path", "address", a, "err", err)
-	}
-	if ls.table.isClean(a) {
-		return
-	}
-	if err := ls.flush.do(a); err != nil {
-		// The address is free all the same: flows time out by themselves.
-		ls.log.Warn("cannot flush the conntrack entries of a released address", "address", a, "err", err)
-	}
 }
 
 // find returns the owner's endpoint from the table or, should the table not know it,
@@ -237,34 +220,4 @@ func fill(errs []error, err error) []error {
 		errs[i] = errors.Join(errs[i], err)
 	}
 	return errs
-}
-
-// forgetAddrs deletes the connection tracking and neighbour entries of addresses,
-// so that the next owner of one does not inherit its predecessor's flows.
-func (ls *endpointLinks) forgetAddrs(addrs []netip.Addr) []error {
-	ls.v6.endpoints.RLock() // a repair that still knew the endpoint is over
-	defer ls.v6.endpoints.RUnlock()
-	var addrs6 []netip.Addr
-	if prefix := ls.v6.rulesPrefix(); prefix.IsValid() {
-		for _, a := range addrs {
-			addrs6 = append(addrs6, prefix.Addr(a))
-		}
-	}
-	err := ls.withConn(func(c *nlx.Conn) error { // the entries of routed endpoints go with their links
-		return errors.Join(ls.node.bridge.deleteNeighbours(c, addrs), deleteHostEntries(c, ls.node.bridge.ifindex(), addrs6...))
-	})
-	if err = errors.Join(err, ls.forgetFlows(append(addrs6, addrs...))); err == nil {
-		ls.table.forgotten(addrs)
-	}
-	return fill(make([]error, len(addrs)), err)
-}
-
-func (ls *endpointLinks) forgetFlows(addrs []netip.Addr) error {
-	c, err := nlx.Dial(ls.hostNS(), unix.NETLINK_NETFILTER)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	_, err = c.DeleteFlows(addrs)
-	return err
 }

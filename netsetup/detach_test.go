@@ -9,9 +9,6 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
-
-	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/internal/testx/wait"
 )
 
 func (b *bed) gone(name string) error {
@@ -168,40 +165,6 @@ func testDetachManyIn(t *testing.T, mode func(*Config)) {
 	b.host.Run(t, "ip", "link", "show", "foreign0")
 }
 
-// TestDetachForgetsFlows: connections of the address are forgotten, others stay.
-func TestDetachForgetsFlows(t *testing.T) {
-	t.Parallel()
-	need.Programs(t, "conntrack")
-	inModes(t, testDetachForgetsFlowsIn)
-}
-
-func testDetachForgetsFlowsIn(t *testing.T, mode func(*Config)) {
-	t.Parallel()
-	b := newBed(t, mode).ensure()
-	b.lan.Outside.Run(t, "ip", "route", "add", "blackhole", "203.0.113.0/24")
-	c, other := b.attach("172.16.0.2"), b.attach("172.16.0.3")
-	for _, c := range []*container{c, other} {
-		mustPing(t, c, "192.0.2.254")
-		c.run("bash", "-c", "echo x > /dev/udp/192.0.2.254/9")
-	}
-	flows := func() string {
-		out, err := b.host.Output("conntrack", "-L")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return out
-	}
-	if out := flows(); !strings.Contains(out, "src=172.16.0.2 ") || !strings.Contains(out, "src=172.16.0.3 ") {
-		t.Fatalf("no flows to forget: %s", out)
-	}
-	if err := b.n.Detach(t.Context(), c.spec.Owner); err != nil {
-		t.Fatal(err)
-	}
-	if out := flows(); strings.Contains(out, "172.16.0.2 ") || !strings.Contains(out, "src=172.16.0.3 ") {
-		t.Errorf("flows after detach: %s", out)
-	}
-}
-
 // TestDetachVerifiesAlias: an index that was given to another link is not deleted.
 func TestDetachVerifiesAlias(t *testing.T) {
 	t.Parallel()
@@ -303,34 +266,4 @@ func testDeleteLinksOfGoneIn(t *testing.T, mode func(*Config)) {
 			t.Error(err)
 		}
 	}
-}
-
-// TestForgetAfterLoss: a namespace that died took the link along, so there is nothing to
-// detach; the connections of the address are forgotten all the same, once.
-func TestForgetAfterLoss(t *testing.T) {
-	t.Parallel()
-	need.Programs(t, "conntrack")
-	inModes(t, func(t *testing.T, mode func(*Config)) {
-		b := newBed(t, mode).ensure()
-		b.run()
-		c := b.attach("172.16.0.2")
-		mustPing(t, c, "192.0.2.254")
-		c.kill()
-		c.ns.Close()
-		wait.Until(t, "the link disappears", func() error { return b.lostOnly(c.spec.Owner) })
-		if err := b.n.Detach(t.Context(), c.spec.Owner); err != nil {
-			t.Fatal(err)
-		}
-		b.n.Forget(c.spec.Addr)
-		if out, err := b.host.Output("conntrack", "-L"); err != nil || strings.Contains(out, "172.16.0.2 ") {
-			t.Errorf("connections of the address: %v\n%s", err, out)
-		}
-		if !b.n.table.isClean(c.spec.Addr) {
-			t.Error("it would be forgotten again")
-		}
-		b.attach("172.16.0.2")
-		if b.n.table.isClean(c.spec.Addr) {
-			t.Error("what its next owner does would not be forgotten")
-		}
-	})
 }

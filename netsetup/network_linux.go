@@ -96,7 +96,7 @@ func New(cfg Config) (*Network, error) {
 		filtered: map[int]bool{}, published: map[netip.Addr][]uint16{}, foreign: foreignUse{links: map[int]string{}},
 	}
 	n.links = &endpointLinks{env: env, gate: gate, table: n.table, v6: n.v6, filters: n.filters, ports: n.ports, node: n.node, fast: n.fast}
-	n.links.remove, n.links.flush = newBatcher(n.links.deleteLinks), newBatcher(n.links.forgetAddrs)
+	n.links.remove = newBatcher(n.links.deleteLinks)
 	n.ipv6 = &ipv6Switch{
 		env: env, table: n.table, v6: n.v6, filters: n.filters, forwarding: n.forwarding, iptables: n.iptables, ports: n.ports, bridge: bridge, links: n.links,
 	}

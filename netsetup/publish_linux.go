@@ -41,6 +41,9 @@ func (n *Network) Publish(ctx context.Context, o ipam.Owner, addr netip.Addr, li
 	if err := n.prepare(ctx); err != nil {
 		return err
 	}
+	if len(list) > 0 {
+		n.links.flushStale() // A tracked connection to one of the ports may still lead to a stale address.
+	}
 	if err := n.fast.refresh(addr, list); err != nil {
 		return err
 	}

@@ -42,7 +42,6 @@ type table struct {
 	busy    map[ipam.Owner]chan struct{}
 	gone    map[int]chan struct{} // closed when the link's deletion is announced
 	claims  map[ipam.Owner]string // hardware addresses of attaches at work
-	clean   map[netip.Addr]bool   // nobody has had the address since it was forgotten
 	// ownMACs has the addresses whose last endpoint on the bridge had another MAC address than MACFor's.
 	ownMACs map[netip.Addr]net.HardwareAddr
 }
@@ -55,27 +54,7 @@ func newTable() *table {
 		busy:    make(map[ipam.Owner]chan struct{}),
 		gone:    make(map[int]chan struct{}),
 		claims:  make(map[ipam.Owner]string),
-		clean:   make(map[netip.Addr]bool),
 		ownMACs: make(map[netip.Addr]net.HardwareAddr),
-	}
-}
-
-// isClean reports whether the kernel has nothing to forget of an address.
-func (t *table) isClean(a netip.Addr) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.clean[a]
-}
-
-// forgotten notes that the kernel has forgotten addresses. One that an endpoint has will
-// be dirty again.
-func (t *table) forgotten(addrs []netip.Addr) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, a := range addrs {
-		if t.byAddr[a] == nil {
-			t.clean[a] = true
-		}
 	}
 }
 
@@ -180,7 +159,6 @@ func (t *table) put(ep endpoint) {
 // enter and remove change the maps; t.mu is held.
 func (t *table) enter(ep *endpoint) {
 	t.byOwner[ep.Owner], t.byIndex[ep.HostIndex], t.byAddr[ep.Addr] = ep, ep, ep
-	delete(t.clean, ep.Addr)
 }
 
 func (t *table) remove(ep *endpoint) {
@@ -320,7 +298,6 @@ func (t *table) reset() {
 	clear(t.byOwner)
 	clear(t.byIndex)
 	clear(t.byAddr)
-	clear(t.clean)
 }
 
 // isOurLink reports whether a link is a host end or the bridge.

@@ -62,6 +62,7 @@ func (n *Network) Run(ctx context.Context) error {
 		return n.filters.keeper.Watch(ctx, tableCheckInterval, func() { chans.Notify(w.rulesChanged) })
 	})
 	w.loop(ctx)
+	n.links.flushStale()
 	return g.Wait()
 }
 
@@ -150,6 +151,7 @@ func (w *watcher) loop(ctx context.Context) {
 			w.tryOnceChecked(ctx, w.checkTables)
 		case <-poll:
 			poll = chans.NextTick(pollEvery)
+			w.n.links.flushStale()
 			if w.interrupted {
 				w.interrupted = false
 				w.try(ctx, w.audit)

@@ -131,7 +131,7 @@ func (n *Node) newBackends() backends {
 }
 
 func clientParts(p *parts) *clients.Parts {
-	out := &clients.Parts{Cluster: p.Member, Subnet: p.Subnet, Leases: p.Leases(p.Holder, p.Net.Forget), Held: p.Holder.All, Look: p.Ways.Look}
+	out := &clients.Parts{Cluster: p.Member, Subnet: p.Subnet, Leases: p.Leases(p.Holder), Held: p.Holder.All, Look: p.Ways.Look}
 	if p.DNS {
 		out.DNS, out.Search = p.Gateway(), zone.Search(p.Network.Name)
 	}

@@ -156,7 +156,7 @@ func (n *Node) newAgent(ctx context.Context, g *errgroup.Group, p *parts) *agent
 		Dir:              filepath.Join(c.DataDir, requestDir),
 		IgnoreNamespaces: c.Containerd.IgnoreNamespaces,
 		Containers:       p.Containerd,
-		Leases:           p.Leases(p.Networks, p.Net.Forget),
+		Leases:           p.Leases(p.Networks),
 		Networks:         agentNetworks{p.Networks, n.docker},
 		Network:          agent.Kernel(p.Net),
 		Hold:             holdOf(p.Hold),

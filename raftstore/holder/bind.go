@@ -52,6 +52,9 @@ func (h *Holder) Bind(ctx context.Context, r BindRequest) (Lease, error) {
 	if err != nil {
 		return Lease{}, fmt.Errorf("bind %s: %w", r.Owner, err)
 	}
+	if h.cfg.OnBind != nil {
+		h.cfg.OnBind(got.Addr)
+	}
 	return got, nil
 }
 

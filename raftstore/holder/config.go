@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"path/filepath"
 	"time"
 
@@ -50,6 +51,11 @@ type Config struct {
 	// OnSync is called with the time that each fsync of the journal took. It must not
 	// block. nil: nobody is told.
 	OnSync func(took time.Duration, err error)
+
+	// OnCool is called when an address begins to cool, and at Adopt for each address that the journal has as released.
+	// It must not block or call the holder. OnBind is called before Bind returns an address, and may block. Together
+	// they let the kernel forget an address before its next use, even across a crash. Either may be nil.
+	OnCool, OnBind func(netip.Addr)
 
 	FS    journal.FS // of the journal; nil: the real one
 	Clock Clock      // nil: the real one

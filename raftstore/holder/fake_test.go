@@ -264,6 +264,7 @@ type node struct {
 	done   chan error
 
 	groups, gather int // Config.MaxGroups and Gather
+	onCool, onBind func(netip.Addr)
 }
 
 // tempDir is t.TempDir for use inside a synctest bubble.
@@ -289,7 +290,7 @@ func newNode(t testing.TB, store *fakeStore, live ...Live) *node {
 func (n *node) config() Config {
 	return Config{
 		Node: testNode, Subnet: n.store.subnet(), JournalPath: filepath.Join(n.dir, "journal"),
-		Store: n.store, FS: n.disk, MaxGroups: n.groups, Gather: n.gather,
+		Store: n.store, FS: n.disk, MaxGroups: n.groups, Gather: n.gather, OnCool: n.onCool, OnBind: n.onBind,
 	}
 }
 

@@ -140,7 +140,7 @@ func testSilentNodePicksNothing(t *testing.T) {
 	n.contact = m.open()
 	p, _ := runStore(t, n)
 	withHolder(t, p)
-	g := p.Leases(p.Holder, nil)
+	g := p.Leases(p.Holder)
 	bind := func(id string) error {
 		_, err := g.Bind(t.Context(), holder.BindRequest{Owner: containerOwner(id)})
 		return err

@@ -37,7 +37,7 @@ func testFencedNodeBindsNothingNew(t *testing.T) {
 	n := loneNode(t)
 	p, _ := runStore(t, n)
 	withHolder(t, p)
-	g := p.Leases(p.Holder, nil)
+	g := p.Leases(p.Holder)
 	bind := func(id string) error {
 		_, err := g.Bind(t.Context(), holder.BindRequest{Owner: containerOwner(id)})
 		return err

@@ -3,7 +3,6 @@ package membership
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/ipam"
@@ -15,7 +14,6 @@ import (
 type Leases struct {
 	Holders
 	barred func() error
-	forget func(netip.Addr)
 }
 
 // Holders hand out the addresses of this node, in all networks.
@@ -27,23 +25,14 @@ type Holders interface {
 	All() []holder.Lease
 }
 
-// Leases returns those that h has. forget has the kernel forget an address.
-func (n *Member) Leases(h Holders, forget func(netip.Addr)) Leases {
-	return Leases{h, n.Barred, forget}
+// Leases returns those that h has.
+func (n *Member) Leases(h Holders) Leases {
+	return Leases{h, n.Barred}
 }
 
 // All implements agent.Leases. Clients' are no concern of the agent's.
 func (g Leases) All() []holder.Lease {
 	return slices.DeleteFunc(g.Holders.All(), func(l holder.Lease) bool { return l.Owner.Kind == ipam.OwnerClient })
-}
-
-// Release implements agent.Leases. Who gets the address next, which may be soon where
-// few are left, inherits no connection.
-func (g Leases) Release(ctx context.Context, o ipam.Owner) error {
-	if held, has := g.Lookup(o); has {
-		g.forget(held.Addr)
-	}
-	return g.Holders.Release(ctx, o)
 }
 
 // Bind implements agent.Leases.

@@ -29,7 +29,6 @@ const (
 	ctaFilter        = 25
 	ctaFilterOrig    = 1
 	ctaFilterReply   = 2
-	ctaFilterSrc     = 1 << 0
 	ctaFilterProto   = 1 << 3
 	ctaFilterDstPort = 1 << 5
 	ipsSeenReply     = 1 << 1
@@ -79,21 +78,16 @@ func (c *Conn) DeleteFlows(addrs []netip.Addr) (int, error) {
 	for _, a := range addrs {
 		set[a] = true
 	}
-	// Filtering in the kernel pays off only for a single address. An address needs one dump for each direction, because
-	// the kernel accepts one filter per dump. That pair costs half as much as a full dump, so two addresses would
-	// already save nothing.
-	var filters []flowFilter
-	v4 := slices.DeleteFunc(slices.Clone(addrs), netip.Addr.Is6)
-	if len(v4) > 1 {
-		filters = []flowFilter{{family: unix.AF_INET}}
-	} else if len(v4) == 1 {
-		src := nested(unix.NLA_F_NESTED|nl.CTA_TUPLE_IP, nl.NewRtAttr(nl.CTA_IP_V4_SRC, v4[0].AsSlice()))
-		filters = []flowFilter{{unix.AF_INET, nl.CTA_TUPLE_ORIG, ctaFilterSrc, src}, {unix.AF_INET, nl.CTA_TUPLE_REPLY, ctaFilterSrc, src}}
+	if len(addrs) == 0 {
+		return 0, nil
 	}
-	if len(v4) < len(addrs) {
-		filters = append(filters, flowFilter{family: unix.AF_INET6})
+	// Each dump walks the kernel's whole hash table, and a filter matches only one address in one direction. So one
+	// unfiltered dump serves all addresses.
+	all := flowFilter{family: unix.AF_INET}
+	if slices.ContainsFunc(addrs, netip.Addr.Is6) {
+		all.family = unix.AF_UNSPEC
 	}
-	return c.deleteFlows(filters, func(f Flow) bool { return set[f.Src.Addr()] || set[f.ReplySrc.Addr()] })
+	return c.deleteFlows([]flowFilter{all}, func(f Flow) bool { return set[f.Src.Addr()] || set[f.ReplySrc.Addr()] })
 }
 
 // DeleteFlowsIf deletes the conntrack entries for which match returns true, and returns how many it deleted.
