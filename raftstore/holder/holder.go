@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/journal"
@@ -27,6 +29,7 @@ type Holder struct {
 	start      time.Time     // zero of now()
 	kick       chan struct{} // wakes Run; holds at most one
 	submitting chan struct{} // holds one for each Submit under way
+	pace       *rate.Limiter // counts the rounds that propose marks or releases
 
 	mu         sync.Mutex // guards the block; never locked over I/O
 	adopted    bool       // Adopt has succeeded
@@ -96,7 +99,7 @@ func newHolder(cfg Config, j *journal.Journal, seq *sequence) *Holder {
 	return &Holder{
 		cfg: cfg, log: cfg.Logger, fence: cfg.Subnet.Fence(), journal: j,
 		seq: seq, start: cfg.Clock.Now(), kick: make(chan struct{}, 1), submitting: make(chan struct{}, maxSubmitting),
-		picker: ipam.NewPicker(cfg.Subnet.Prefix, cfg.CoolDown),
+		picker: ipam.NewPicker(cfg.Subnet.Prefix, cfg.CoolDown), pace: rate.NewLimiter(rate.Every(burstInterval), burstRounds),
 		leases: make(map[netip.Addr]*lease), owners: make(map[ipam.Owner]*lease), known: make(map[ipam.Owner][]*lease),
 		reserved: make(map[netip.Addr]string), reserving: make(map[netip.Addr]int),
 		kept: make(map[netip.Addr]bool), blocked: make(map[netip.Addr]bool), borrowed: make(map[netip.Addr]*borrowing),

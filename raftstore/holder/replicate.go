@@ -28,13 +28,16 @@ const leaderRetry = 200 * time.Millisecond
 // a leader does not count: the next one is to come as soon as there may be an answer.
 const roundShare = 4
 
+// Each commit costs every voter a write to its disk. While many containers start or end, marks and releases are therefore
+// proposed at most once in burstInterval, and share their commits. The first burstRounds proposals are not delayed.
+const burstInterval, burstRounds = 100 * time.Millisecond, 4
+
 // Run makes the replica agree with the journal until ctx ends, and then closes the
 // holder. It compares all of both at each round, so nothing depends on what an
 // earlier round has seen. It may be called once.
 func (h *Holder) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	delay := h.cfg.BatchDelay
 	retry := h.cfg.RetryMin
 	failing := "" // the error that was warned of
 	for {
@@ -44,15 +47,14 @@ func (h *Holder) Run(ctx context.Context) error {
 		case <-h.kick:
 			// Changes within the delay go into the same envelope.
 			select {
-			case <-time.After(delay):
+			case <-time.After(h.pause()):
 			case <-ctx.Done():
 				return h.Close()
 			}
 		case <-timer.C:
 		}
 		next, err := h.Round(ctx)
-		delay = h.pause()
-		next = max(next, delay)
+		next = max(next, h.pause())
 		if err == nil {
 			retry, failing = h.cfg.RetryMin, ""
 		} else {
@@ -78,7 +80,8 @@ func (h *Holder) Run(ctx context.Context) error {
 func (h *Holder) pause() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return max(h.cfg.BatchDelay, min(roundShare*h.looked, h.cfg.RetryMax))
+	untilPaced := time.Duration((1 - h.pace.Tokens()) * float64(burstInterval))
+	return max(h.cfg.BatchDelay, untilPaced, min(roundShare*h.looked, h.cfg.RetryMax))
 }
 
 // Round does what is to be done now and returns when to look again. Run calls it
@@ -122,6 +125,9 @@ func (h *Holder) Round(ctx context.Context) (next time.Duration, err error) {
 	}
 	p := makePlan(h.fence, want, have)
 	h.confirm(p.shown)
+	if len(p.rest) > 0 {
+		h.pace.Allow() // Only pause acts on the limit.
+	}
 	err = errors.Join(err, h.writeReleases(ctx), h.forget(ctx, p.gone), h.takeStrays(ctx, p.strays))
 	err = errors.Join(err, h.propose(ctx, p))
 	h.mu.Lock()
