@@ -32,8 +32,8 @@ type loop struct {
 	tell  *teller
 	// barred: why this thread cannot trace at all; then nothing is looked at closely.
 	barred string
-	// expectUntil: an init of an armed container may be parked any moment.
-	expectUntil time.Time
+	// expected has the armed containers whose init may be parked at any moment, and until when that holds.
+	expected map[Key]time.Time
 }
 
 // entry is an armed container.
@@ -49,8 +49,8 @@ const (
 	// expectFor is how long after a container was armed, or its bundle was made, its
 	// init is expected: a client creates container, task and process in one go.
 	expectFor = 3 * time.Second
-	// expectTick bounds one wait with a processor in hand.
-	expectTick = 5 * time.Millisecond
+	// expectTick bounds one wait with a processor in hand. The scheduler usually interrupts the wait sooner.
+	expectTick = 20 * time.Millisecond
 )
 
 // reapTick is how often held processes are looked at even if no SIGCHLD came.
@@ -62,7 +62,7 @@ func (h *Holder) run(ctx context.Context) error {
 		return fmt.Errorf("hold: eventfd: %w", err)
 	}
 	defer unix.Close(wakeup)
-	l := &loop{h: h, armed: make(map[string]map[string]*entry), tell: newTeller(h.cfg)}
+	l := &loop{h: h, armed: make(map[string]map[string]*entry), expected: make(map[Key]time.Time), tell: newTeller(h.cfg)}
 	l.trace = newTracer(l)
 	l.watch = newWatcher(l)
 	h.mu.Lock()
@@ -124,7 +124,7 @@ func (l *loop) turn(ctx context.Context, wakeup int) {
 func (l *loop) wait(wakeup int, timeout time.Duration) {
 	fds := []unix.PollFd{{Fd: int32(wakeup), Events: unix.POLLIN}, {Fd: int32(l.watch.fd), Events: unix.POLLIN}}
 	var err error
-	if time.Now().Before(l.expectUntil) {
+	if l.expectsInit() {
 		err = pollAlert(fds, timeout)
 	} else {
 		ms := -1
@@ -157,8 +157,21 @@ func pollAlert(fds []unix.PollFd, timeout time.Duration) error {
 	return nil
 }
 
-// expect has the loop stay alert for a while.
-func (l *loop) expect() { l.expectUntil = time.Now().Add(expectFor) }
+// expect keeps the loop alert until the container's init appears, for at most expectFor.
+func (l *loop) expect(k Key) { l.expected[k] = time.Now().Add(expectFor) }
+
+// expectsInit reports whether the loop must be alert. An alert loop costs processor time, because the scheduler keeps
+// preempting it.
+func (l *loop) expectsInit() bool {
+	now := time.Now()
+	for k, until := range l.expected {
+		if now.Before(until) {
+			return true
+		}
+		delete(l.expected, k)
+	}
+	return false
+}
 
 func (l *loop) timeout() time.Duration {
 	timeout := time.Duration(-1)
@@ -261,11 +274,12 @@ func (l *loop) arm(k Key, a arming) {
 		return
 	}
 	l.insert(k, a)
-	l.expect()
+	l.expect(k)
 	l.watch.follow(k)
 }
 
 func (l *loop) disarm(k Key) {
+	delete(l.expected, k)
 	delete(l.armed[k.Namespace], k.ID)
 	if len(l.armed[k.Namespace]) == 0 {
 		delete(l.armed, k.Namespace)
@@ -341,6 +355,7 @@ func (l *loop) look(k Key, dir string, c chance) (settled bool) {
 		return true
 	}
 	e.last, e.held = p.process, false
+	delete(l.expected, k)
 	if p.executed {
 		// One that ran before its container was armed is no miss.
 		if c.fresh || p.written.After(e.at) {
