@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
 // evaluate returns the container's requested configuration, and one membership for each requested network.
@@ -33,7 +34,8 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 	if len(list) == 0 {
 		config = nil
 	}
-	cniUnknown := first && config != nil && !c.CNI
+	mayBeOfCtr := c.Docker == nil && c.Labels[nerdctlstate.Networks] == ""
+	cniUnknown := first && config != nil && !c.CNI && mayBeOfCtr
 	if cniUnknown && in.agent.cfg.ClientCNI != nil {
 		in.c.initial.cni = in.agent.cfg.ClientCNI(in.c.Key)
 	}

@@ -18,7 +18,8 @@ const newestProcesses = 256
 // CtrCNI reports whether a ctr is at work that will give the container a network by CNI.
 // That of containerd 1.x leaves no mark on the record, and calls CNI when the task exists:
 // who had taken the interface by then would make it fail. It reads the command lines of
-// root's newest processes, which takes some milliseconds.
+// the newest processes until it finds the ctr that runs the container. If there is none, that
+// takes some milliseconds.
 func CtrCNI(key Key) bool {
 	procs, err := procfs.AllProcs()
 	if err != nil {
@@ -29,11 +30,11 @@ func CtrCNI(key Key) bool {
 	slices.SortFunc(procs, func(a, b procfs.Proc) int { return age(a) - age(b) })
 	for _, p := range procs[:min(len(procs), newestProcesses)] {
 		args, err := p.CmdLine()
-		if err != nil || !runsWithCNI(args, key.ID) || inOtherNetworkNamespace(p.PID) {
+		if err != nil || !runsContainer(args, key.ID) || inOtherNetworkNamespace(p.PID) {
 			continue
 		}
 		if st, err := os.Stat("/proc/" + strconv.Itoa(p.PID)); err == nil && st.Sys().(*syscall.Stat_t).Uid == 0 {
-			return true
+			return runsWithCNI(args, key.ID)
 		}
 	}
 	return false
@@ -61,13 +62,16 @@ func lastPID() int {
 	return pid
 }
 
+// runsContainer reports whether a command line is `ctr run IMAGE ID`.
+func runsContainer(args []string, id string) bool {
+	isCtr := len(args) > 0 && filepath.Base(args[0]) == "ctr"
+	return isCtr && slices.Contains(args[1:], "run") && slices.Contains(args[1:], id)
+}
+
 // runsWithCNI reports whether a command line is `ctr run --cni IMAGE ID`.
 func runsWithCNI(args []string, id string) bool {
-	if len(args) == 0 || filepath.Base(args[0]) != "ctr" {
-		return false
+	isCNIFlag := func(arg string) bool {
+		return slices.Contains([]string{"--cni", "-cni", "--cni=true", "-cni=true"}, arg)
 	}
-	has := func(words ...string) bool {
-		return slices.ContainsFunc(args[1:], func(a string) bool { return slices.Contains(words, a) })
-	}
-	return has("run") && has("--cni", "-cni", "--cni=true", "-cni=true") && has(id)
+	return runsContainer(args, id) && slices.ContainsFunc(args, isCNIFlag)
 }

@@ -2,7 +2,10 @@ package netsetup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+
+	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
@@ -19,6 +22,9 @@ func (ns *Namespace) CloseNS() error {
 	ns.file = nil
 	return err
 }
+
+// loopbackIndex is the index of lo in every namespace.
+const loopbackIndex = 1
 
 // Inhabited reports whether any process lives in the namespace that the owner's
 // endpoint leads to. A namespace without processes may still exist, held by a
@@ -41,6 +47,10 @@ func (n *Network) Inhabited(ctx context.Context, owner ipam.Owner) (bool, error)
 		return false, fmt.Errorf("find processes in the namespace of %s: %w", owner, err)
 	}
 	if !ok || l.NetNsID == nlx.NoNSID { // without an id, the container's end is in the host's own namespace
+		return false, nil
+	}
+	// The kernel refuses to look into a namespace that it is destroying. That is the usual case, and saves a scan of /proc.
+	if _, err := c.LinkIn(l.NetNsID, loopbackIndex); errors.Is(err, unix.EINVAL) {
 		return false, nil
 	}
 	for id := range c.InhabitedNamespaces(&err) {
