@@ -280,14 +280,14 @@ func (a *Agent) Endpoints() []Endpoint {
 	return a.EndpointsWith(func(*Endpoint) bool { return true })
 }
 
-// EndpointsWith returns those of Endpoints that are wanted. It asks under a lock.
+// EndpointsWith returns those of Endpoints that are wanted. wanted runs under a lock, and must neither change nor keep its argument.
 func (a *Agent) EndpointsWith(wanted func(*Endpoint) bool) []Endpoint {
 	var out []Endpoint
 	a.mu.Lock()
 	for _, c := range a.containers {
 		for _, r := range c.current() {
-			if e := r.shared.shown; e.State != "" && wanted(&e) {
-				out = append(out, e)
+			if e := &r.shared.shown; e.State != "" && wanted(e) {
+				out = append(out, *e)
 			}
 		}
 	}

@@ -40,12 +40,12 @@ func (a *Agent) Hint(h events.Hint) {
 	}
 	s := subject{Key: h.Key}
 	a.mu.Lock()
-	p := a.hintLocked(s)
+	p, postponed := a.hintLocked(s), a.canPostpone(s, h)
 	switch h.Topic {
 	case events.TaskCreate:
 		// A restored checkpoint announces pid 0: not a process. Its task is found by a look.
 		p.pid, p.created, p.received = int(h.PID), h.Time, h.Received
-		if p.pid != 0 && a.cfg.Hold != nil {
+		if p.pid != 0 && a.cfg.Hold != nil && !postponed {
 			a.cfg.Hold.Second(h.Key, p.pid, h.Time)
 		}
 	case events.TaskExit, events.TaskDelete:
@@ -62,11 +62,14 @@ func (a *Agent) Hint(h events.Hint) {
 		p.record = true
 	}
 	a.mu.Unlock()
-	if h.Topic == events.ContainerCreate || h.Topic == events.TaskCreate {
+	switch {
+	case postponed:
+		a.queue.addAfter(s, postponeFor)
+	case h.Topic == events.ContainerCreate, h.Topic == events.TaskCreate:
 		a.queue.addUrgent(s)
-		return
+	default:
+		a.queue.add(s)
 	}
-	a.queue.add(s)
 }
 
 // hintLocked returns the hint for the next pass over s, to change it. The caller holds the

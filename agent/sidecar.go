@@ -32,7 +32,12 @@ func (m *mounter) queueSidecars() {
 
 // addSidecarsOf queues the containers that join the owner's network. The caller holds the agent's lock.
 func (a *Agent) addSidecarsOf(owner *container) {
-	a.addEach(func(c *container) bool { return c.shared.networkOf == owner.ID && c.Namespace == owner.Namespace })
+	a.addEach(func(c *container) bool { return c.isSidecarOf(owner) })
+}
+
+// isSidecarOf reports whether c joins the owner's network. The caller holds the agent's lock.
+func (c *container) isSidecarOf(owner *container) bool {
+	return c.shared.networkOf == owner.ID && c.Namespace == owner.Namespace
 }
 
 // networkOwner returns the container whose network c shares, or nil if that container is unknown. The caller holds the

@@ -61,6 +61,7 @@ type Client struct {
 	docker        dockerstate.Reader
 	dockerChanges dockerstate.Watcher
 	configs       imageCache
+	byContainer   imageCache
 	// A container's record and an image may have megabytes of labels, so that few are
 	// read at once.
 	records, readers *semaphore.Weighted

@@ -38,6 +38,9 @@ type Config struct {
 	// KeepLabel says which labels of containers and images are reported: an image may
 	// bring megabytes that nobody reads. nil means all.
 	KeepLabel func(key string) bool
+	// RememberImages lets Look report the image labels that it first found for a container, even if the image has been
+	// replaced or removed since. That saves a request for each later Look.
+	RememberImages bool
 	// DockerImageFile keeps the labels of the images of Docker's containers, which Docker may delete while a
 	// container exists. Empty: they are kept in memory only.
 	DockerImageFile string

@@ -89,7 +89,7 @@ func (s labelSets) merge(container map[string]string) map[string]string {
 // imageLabels returns the labels that ctr's image brings. ok is false when they
 // cannot be had; why says so where that will not change.
 func (c *Client) imageLabels(ctx context.Context, ctr *Container) (labels map[string]string, ok bool, why string) {
-	sets, err := c.readImage(ctx, ctr.Namespace, ctr.Image)
+	sets, err := c.imageOf(ctx, ctr)
 	if err != nil {
 		c.log.Debug("image config could not be read", "container", ctr.Key.String(), "image", ctr.Image, "error", err)
 		if limit, ok := errors.AsType[*imageLimitError](err); ok {
@@ -98,6 +98,32 @@ func (c *Client) imageLabels(ctx context.Context, ctr *Container) (labels map[st
 		return nil, false, why
 	}
 	return sets.merge(ctr.Labels), true, ""
+}
+
+// imageOf returns the label sets of the container's image; see Config.RememberImages.
+func (c *Client) imageOf(ctx context.Context, ctr *Container) (labelSets, error) {
+	if !c.cfg.RememberImages {
+		return c.readImage(ctx, ctr.Namespace, ctr.Image)
+	}
+	key := imageKey{namespace: ctr.Namespace, name: ctr.Image, container: ctr.ID, updated: ctr.Created.UnixNano()}
+	if e, ok := c.byContainer.get(key); ok {
+		return e.sets, nil
+	}
+	sets, err := c.readImage(ctx, ctr.Namespace, ctr.Image)
+	if err == nil {
+		c.byContainer.put(key, imageEntry{sets: sets, size: sets.size()})
+	}
+	return sets, err
+}
+
+// size returns the bytes of all keys and values.
+func (s labelSets) size() (bytes int) {
+	for _, set := range s {
+		for key, value := range set {
+			bytes += len(key) + len(value)
+		}
+	}
+	return bytes
 }
 
 // readImage costs one request where the image was read before. Many containers start
@@ -136,6 +162,6 @@ func (c *Client) imageTarget(ctx context.Context, ns, name string) (imageKey, de
 		return imageKey{}, descriptor{}, err
 	}
 	target := resp.GetImage().GetTarget()
-	return imageKey{ns, name, target.GetDigest(), resp.GetImage().GetUpdatedAt().AsTime().UnixNano()},
+	return imageKey{namespace: ns, name: name, digest: target.GetDigest(), updated: resp.GetImage().GetUpdatedAt().AsTime().UnixNano()},
 		descriptor{MediaType: target.GetMediaType(), Digest: target.GetDigest()}, nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	imagesapi "github.com/containerd/containerd/api/services/images/v1"
 	"github.com/containerd/containerd/api/types"
@@ -208,6 +209,38 @@ func TestImageCache(t *testing.T) {
 	delete(f.images, "img")
 	f.mu.Unlock()
 	look("", false)
+}
+
+// TestRememberImages checks that a container keeps its image's labels, and that a new container with its ID does not
+// inherit them.
+func TestRememberImages(t *testing.T) {
+	f := newFake(t)
+	f.start(t)
+	key := Key{"default", "a"}
+	create := func(created int64) {
+		f.create(key, 1)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.containers[key].Image, f.containers[key].CreatedAt = "img", timestamppb.New(time.Unix(created, 0))
+	}
+	cfg := patient(f.address)
+	cfg.RememberImages = true
+	c, r := watch(t, cfg)
+	r.waitSynced(t, 1)
+	look := func(want string) {
+		t.Helper()
+		ctr, err := c.Look(t.Context(), key)
+		if err != nil || !ctr.ImageKnown || ctr.ImageLabels["a"] != want {
+			t.Fatalf("Look: %v %v, %v; want a=%s", ctr.ImageKnown, ctr.ImageLabels, err, want)
+		}
+	}
+	f.tag("img", f.image(runtime.GOARCH, labels{"a": "1"}))
+	create(1)
+	look("1")
+	f.tag("img", f.image(runtime.GOARCH, labels{"a": "2"}))
+	look("1")
+	create(2)
+	look("2")
 }
 
 func TestImageCacheBounds(t *testing.T) {

@@ -7,6 +7,7 @@ import "sync"
 type imageKey struct {
 	namespace, name, digest string
 	updated                 int64
+	container               string // in Client.byContainer, it replaces digest, and updated is the container's creation time
 }
 
 // imageCache keeps what was found in images. Its entries stay true for ever and are

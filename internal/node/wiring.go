@@ -101,7 +101,7 @@ func (n *Node) containerd() (*events.Client, error) {
 	c := events.DefaultConfig()
 	c.Address = n.opts.Config.Containerd.Address
 	c.IgnoreNamespaces = n.opts.Config.Containerd.IgnoreNamespaces
-	c.KeepLabel = labels.Matters
+	c.KeepLabel, c.RememberImages = labels.Matters, true
 	c.Logger, c.DockerImageFile = n.log, filepath.Join(n.opts.Config.DataDir, dockerImageFile)
 	if c.IgnoreNamespaces == nil {
 		c.IgnoreNamespaces = []string{}
