@@ -23,8 +23,8 @@ func BenchmarkTable(b *testing.B) {
 		name  string
 		bench func(*testing.B, *table)
 	}{
-		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"Node", benchOneNode}, {"Ready", benchReady}, {"Runtime", benchRuntime},
-		{"Join", benchJoin}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
+		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"Node", benchOneNode}, {"Ready", benchReady}, {"Commands", benchCommands},
+		{"Runtime", benchRuntime}, {"Join", benchJoin}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
 		{"Throughput", benchThroughput}, {"Realistic", benchRealistic}, {"Idle", benchRealisticIdle}, {"Tunnel", benchTunnel},
 		{"Names", benchNames}, {"Ports", benchPorts}, {"Compose", benchCompose}, {"Docker", benchDocker},
 		{"Forward", benchForward}, {"Visitor", benchVisitor}, {"Exit", benchExit}, {"External", benchExternal}, {"IPv6", benchIPv6},
