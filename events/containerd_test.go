@@ -186,7 +186,7 @@ func TestContainerdLook(t *testing.T) {
 		} {
 			must(t, ctrd.Create(r))
 		}
-		must(t, ctrd.Run(testx.Run{ID: "runs"}))
+		must(t, ctrd.Run(testx.Run{ID: "runs", Flags: []string{"--runc-binary", "runc"}}))
 
 		c, r := watch(t, patient(ctrd.Address))
 		r.waitSynced(t, 1)
@@ -225,6 +225,9 @@ func TestContainerdLook(t *testing.T) {
 		}
 		if !look("cni").CNI {
 			t.Error("cni: not seen")
+		}
+		if got := look("runs").RuntimeBinary; got != "runc" || plain.RuntimeBinary != "" {
+			t.Errorf("the runtime's binary is %q with --runc-binary runc, and %q without it", got, plain.RuntimeBinary)
 		}
 		pid, err := ctrd.TaskPID("default", "runs")
 		must(t, err)

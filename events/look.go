@@ -143,13 +143,14 @@ func (c *Client) fromRecord(ns string, r *containersapi.Container) Container {
 		}
 	}
 	return Container{
-		Key:     Key{Namespace: ns, ID: r.GetID()},
-		Created: asTime(r.GetCreatedAt()),
-		Updated: asTime(r.GetUpdatedAt()),
-		Image:   r.GetImage(),
-		Labels:  labels,
-		Runtime: r.GetRuntime().GetName(),
-		CNI:     hasCNI(r.GetLabels(), r.GetExtensions()),
+		Key:           Key{Namespace: ns, ID: r.GetID()},
+		Created:       asTime(r.GetCreatedAt()),
+		Updated:       asTime(r.GetUpdatedAt()),
+		Image:         r.GetImage(),
+		Labels:        labels,
+		Runtime:       r.GetRuntime().GetName(),
+		RuntimeBinary: runtimeBinary(r),
+		CNI:           hasCNI(r.GetLabels(), r.GetExtensions()),
 	}
 }
 
