@@ -91,6 +91,8 @@ func TestIdlePortsSendNothing(t *testing.T) {
 			replace("one", "two")
 			second.upgradeAgent()
 			server.eventually("the listener has replaced the old pins", server.hasReplicatedPins)
+			// The listener commits the pins one by one, and may have asked again between two commits.
+			server.eventually("the last request for the old pins is answered", func() error { return server.staysSilent(5 * time.Second) })
 			if err := server.staysSilent(25 * time.Second); err != nil {
 				t.Error(err)
 			}
