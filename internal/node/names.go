@@ -107,10 +107,10 @@ func (p *parts) healthOf(e *agent.Endpoint, isPaused bool) dockerstate.Health {
 		return dockerstate.Unhealthy
 	case e.Ready != 0 || dockerstate.PlainNamespace(e.Key.Namespace) != dockerstate.Namespace:
 		return dockerstate.Healthy
-	case p.DockerHealth.Paused(e.Key.ID):
+	case p.DockerEvents.Paused(e.Key.ID):
 		return dockerstate.Unhealthy
 	case e.HealthCheck:
-		return p.DockerHealth.Health(e.Key.ID, e.Created)
+		return p.DockerEvents.Health(e.Key.ID, e.Created)
 	}
 	return dockerstate.Healthy
 }
@@ -187,7 +187,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 // checkDockerHealth warns while the results of Docker's health checks are not known.
 func (n *Node) checkDockerHealth() []api.Check {
 	if p := n.current(); p != nil {
-		if err := p.DockerHealth.HealthErr(); err != nil {
+		if err := p.DockerEvents.HealthErr(); err != nil {
 			check := api.Check{Name: cause.DockerHealth, State: api.Warn, Reason: "unhealthy containers stay in DNS answers, because Docker does not answer: " + err.Error()}
 			return []api.Check{check.WithFix("name Docker's socket: " + hint.SetConfig("docker.address", "SOCKET").String())}
 		}

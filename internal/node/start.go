@@ -136,7 +136,7 @@ func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
 func (n *Node) prepareNames(ctx context.Context, g *errgroup.Group, p *parts) {
 	c := n.opts.Config
 	offers := n.newAnnouncer(p)
-	p.DockerHealth = dockerstate.NewFollower(dockerstate.FollowerConfig{
+	p.DockerEvents = dockerstate.NewFollower(dockerstate.FollowerConfig{
 		Socket: c.Docker.Address, HealthChanged: offers.Changed, ListChanged: n.ContainersChanged,
 	})
 	p.offers.Store(offers)
@@ -241,7 +241,7 @@ func (n *Node) runContainers(ctx context.Context, g *errgroup.Group, p *parts) {
 	g.Go(func() error { return p.Agent.Run(ctx) })
 	g.Go(func() error { return p.External.Run(ctx) })
 	g.Go(func() error { return p.offers.Load().Run(ctx) })
-	g.Go(func() error { return p.DockerHealth.Run(ctx) })
+	g.Go(func() error { return p.DockerEvents.Run(ctx) })
 	g.Go(func() error { return n.SweepLoans(ctx, p.Agent) })
 	onHint := func(key events.Key) { n.containerHinted(p, key) }
 	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold, onHint}) })

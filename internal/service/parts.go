@@ -39,7 +39,7 @@ type Parts struct {
 	External   *external.Keeper
 
 	Docker       *dockerstate.API
-	DockerHealth *dockerstate.Follower
+	DockerEvents *dockerstate.Follower
 	// DockerConnections maps the name of each connected Docker network to its Stellar network. It does not block.
 	DockerConnections func() map[string]string
 	// LocalNames returns the names of this node's containers, or nil while they are unknown.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/service/inventory"
 )
 
@@ -55,7 +56,7 @@ func (l lostReports) equal(other lostReports) bool {
 func (k *Keeper) previousReport(network string, local *inventory.Snapshot) *report {
 	previous := k.state.Reports[network][k.cfg.Node]
 	neverReported := previous == nil && !k.state.Lost.includes(network)
-	onlyDockerIsStopped := errors.Is(local.DockerErr, inventory.ErrDockerStopped) && local.ContainerdErr == nil
+	onlyDockerIsStopped := errors.Is(local.DockerErr, dockerstate.ErrStopped) && local.ContainerdErr == nil
 	if neverReported && onlyDockerIsStopped {
 		return new(report)
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -31,8 +31,8 @@ func TestFirstReportWithoutDocker(t *testing.T) {
 		damaged bool
 		hint    string // if it is empty, both nodes must list all containers without a warning
 	}{
-		{"idle", inventory.ErrDockerStopped, false, ""},
-		{"lost", inventory.ErrDockerStopped, true, "systemctl start docker"},
+		{"idle", dockerstate.ErrStopped, false, ""},
+		{"lost", dockerstate.ErrStopped, true, "systemctl start docker"},
 		{"slow", context.DeadlineExceeded, false, "systemctl status docker"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

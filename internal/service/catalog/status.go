@@ -57,7 +57,7 @@ func dockerProblems(local *inventory.Snapshot, own *report) []api.Check {
 	for _, lease := range local.Leases { // With live-restore, containers run without dockerd.
 		needsDocker = needsDocker || lease.Owner.Namespace == dockerstate.Namespace
 	}
-	switch isStopped := errors.Is(local.DockerErr, inventory.ErrDockerStopped); {
+	switch isStopped := errors.Is(local.DockerErr, dockerstate.ErrStopped); {
 	case isStopped && needsDocker:
 		return []api.Check{problem(hint.Start("docker").String(), text, local.DockerErr)}
 	case !isStopped && local.DockerErr != nil:

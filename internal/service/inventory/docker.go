@@ -3,7 +3,6 @@ package inventory
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -30,9 +29,6 @@ const (
 // The exit codes of a program that SIGKILL or SIGTERM has ended.
 const exitKilled, exitTerminated = 137, 143
 
-// ErrDockerStopped is returned when Docker is installed, and dockerd is stopped or stopping.
-var ErrDockerStopped = errors.New("dockerd does not run")
-
 // dockerLister lists Docker's containers through dockerd, because containerd knows only the running ones.
 type dockerLister struct {
 	api    *dockerstate.API
@@ -42,11 +38,11 @@ type dockerLister struct {
 type dockerDaemon struct{ pid, dataRoot string }
 
 // list returns all Docker containers and Docker's data directory. If dockerd is not running, list returns
-// ErrDockerStopped without connecting to the API socket, because a connection would make systemd start dockerd.
+// dockerstate.ErrStopped without connecting to the API socket, because a connection would make systemd start dockerd.
 func (d *dockerLister) list(ctx context.Context) (all []dockerstate.Listed, dataRoot string, err error) {
 	pid, daemon := d.api.DaemonPID(), d.daemon.Load()
 	if pid == "" {
-		return nil, "", ErrDockerStopped
+		return nil, "", dockerstate.ErrStopped
 	}
 	if daemon == nil || daemon.pid != pid {
 		daemon = &dockerDaemon{pid: pid}
@@ -92,7 +88,7 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 			// Guess from the exit code whether a user stopped the container.
 			details.StoppedByUser = listed.ExitCode() == exitKilled || listed.ExitCode() == exitTerminated
 		}
-		details.StoppedByUser = details.StoppedByUser && !s.DockerHealth.ExitedByItself(listed.ID, details.Started)
+		details.StoppedByUser = details.StoppedByUser && !s.DockerEvents.ExitedByItself(listed.ID, details.Started)
 		c.Created = cmp.Or(details.Created, c.Created) // The listing's time is only precise to a second.
 		c.Status = dockerStatus(listed, details, time.Now())
 		if c.Service != "" && !s.projects.Project(c.Project).Recorded {

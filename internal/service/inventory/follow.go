@@ -64,7 +64,7 @@ func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 	if err != nil || !chans.Wait(ctx, p.Agent.Settled()) {
 		return
 	}
-	docker := followedDocker{&inv.docker, p.DockerHealth}
+	docker := followedDocker{&inv.docker, p.DockerEvents}
 	started := time.Now()
 	for previous := new(Snapshot); ; {
 		begin := time.Now()

@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"context"
-	"errors"
 
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
@@ -21,9 +20,6 @@ type followedDocker struct {
 
 func (d followedDocker) list(ctx context.Context) (all []dockerstate.Listed, dataRoot string, err error) {
 	all, daemon, err := d.follower.List(ctx)
-	if errors.Is(err, dockerstate.ErrStopped) {
-		return nil, "", ErrDockerStopped
-	}
 	if err == nil {
 		d.daemon.Store(&dockerDaemon{pid: daemon.PID, dataRoot: daemon.DataRoot})
 	}
