@@ -93,6 +93,7 @@ func TestWebMachineOff(t *testing.T) {
 	p := openWeb(server)
 	p.open("raft")
 	p.shows(".quorum", "3 of 3 voters answer")
+	p.Until(quiet, "a peer's address is shown without its ID", webSays("192.0.2.3:9640")+" && !"+webSays("@192.0.2.3"))
 	p.open("machines")
 	p.shows("tbody tr", "third, alive", "home, alive")
 
@@ -108,7 +109,7 @@ func TestWebMachineOff(t *testing.T) {
 	if err := home.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	p.shows("[aria-labelledby=problems-title] li", "the agent of node home does not answer, restart")
+	p.shows("[aria-labelledby=problems-title] li", "agent of node home does not answer, restart")
 	p.Eval(`document.querySelector(".health summary").click(); document.querySelector(".machine[data-key=third]").click()`, nil)
 	p.shows(".node-card", "third, "+fix)
 	p.pictures("off-machines")

@@ -2,6 +2,9 @@
 import { h, text, number, plural, bytes, milliseconds, chip, note, failure, printable, update } from './dom.js';
 import { ask } from './link.js';
 
+// hostPort removes the node's ID from a Raft address, as `stellar raft peers` does.
+const hostPort = (address) => address?.split('@').at(-1);
+
 const answers = (p) => p.state === 'leader' || p.state === 'follower' || p.state === 'candidate';
 
 // quorum is the picture: a mark for each voter, filled while it answers.
@@ -52,7 +55,7 @@ function draw({ stats, peers }) {
           h('td', { 'data-title': 'Vote' }, h('div', { class: 'cell' }, p.voter ? 'voter' : 'no vote')),
           h('td', { class: 'numeric', 'data-title': 'Commit index' }, h('div', { class: 'cell' }, p.commitIndex ? number(p.commitIndex) : '–')),
           h('td', { class: 'numeric', 'data-title': 'Behind the leader' }, h('div', { class: 'cell' }, p.trailsLeaderBy < 0 ? '–' : plural(p.trailsLeaderBy, 'entry', 'entries'))),
-          h('td', { 'data-title': 'Address' }, h('div', { class: 'cell' }, text(p.address))),
+          h('td', { 'data-title': 'Address' }, h('div', { class: 'cell' }, text(hostPort(p.address)))),
           h('td', { class: 'wide', 'data-title': 'Id' }, h('div', { class: 'cell' }, text(p.id)))))))))
   ].filter(Boolean);
 }
