@@ -60,6 +60,10 @@ func TestWebPage(t *testing.T) {
 	p.Until(quiet, "Raft", webSays("One voter")+` && document.querySelectorAll(".voters .leader").length === 1`)
 	p.Save("../bin/pictures/agent-raft.png", chromedp.FullScreenshot(100))
 
+	for _, problem := range p.Problems() {
+		t.Errorf("the console says: %s", problem)
+	}
+
 	if err := n.stopAgent(syscall.SIGKILL); err == nil {
 		t.Error("the agent was not killed")
 	}
@@ -69,7 +73,8 @@ func TestWebPage(t *testing.T) {
 	view("endpoints")
 	p.Until(quiet, "the page comes back by itself, its token good", webLive+" && "+webSays(e.Address))
 	for _, problem := range p.Problems() {
-		if !strings.Contains(problem, "ERR_") { // what was asked while nobody was there
+		agentWasDown, agentWasStarting := strings.Contains(problem, "ERR_"), strings.Contains(problem, "status of 503")
+		if !agentWasDown && !agentWasStarting {
 			t.Errorf("the console says: %s", problem)
 		}
 	}
