@@ -2,6 +2,7 @@ package rules
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"testing"
@@ -34,16 +35,15 @@ func TestRewrittenPortKeepsChecksum(t *testing.T) {
 	}
 	for name, host := range map[string]*testx.NetNS{"Stellar's rule": written, "the rule as nft has loaded it": loaded} {
 		host.Run(t, "ip", "link", "set", "lo", "up")
-		for _, checksum := range []uint16{0xf1a6, 0} { // The checksum also covers the addresses.
-			if err := host.Do(func() error { return sendToPort53(checksum) }); err != nil {
-				t.Errorf("%s, checksum %#x: %v", name, checksum, err)
-			}
+		if err := host.Do(func() error { return sendToPort53(0xf1a6, 0) }); err != nil { // The checksum also covers the addresses.
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// sendToPort53 sends an empty datagram from port 4096 to port 53, and waits until it arrives at port 5353.
-func sendToPort53(checksum uint16) (err error) {
+// sendToPort53 sends an empty datagram with each checksum from port 4096 to port 53, and waits until it arrives at port
+// 5353. It binds that port only once, because a child process of a parallel test may hold a closed socket until its exec.
+func sendToPort53(checksums ...uint16) (err error) {
 	server, err := net.ListenPacket("udp4", "127.0.0.1:5353")
 	if err != nil {
 		return err
@@ -54,13 +54,17 @@ func sendToPort53(checksum uint16) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
-	const length = 8
-	if _, err := client.Write(slices.Concat(be16(4096), be16(53), be16(length), be16(checksum))); err != nil {
-		return err
-	}
 	if err := server.SetReadDeadline(time.Now().Add(wait.Timeout)); err != nil {
 		return err
 	}
-	_, _, err = server.ReadFrom(make([]byte, 1))
-	return err
+	const length = 8
+	for _, checksum := range checksums {
+		if _, err := client.Write(slices.Concat(be16(4096), be16(53), be16(length), be16(checksum))); err != nil {
+			return err
+		}
+		if _, _, err := server.ReadFrom(make([]byte, 1)); err != nil {
+			return fmt.Errorf("checksum %#x: %w", checksum, err)
+		}
+	}
+	return nil
 }

@@ -43,7 +43,7 @@ func TestNetworkFailsAlone(t *testing.T) {
 	if at, err := m.InForce(now, bad); at >= bad || !errors.Is(err, misfit) {
 		t.Errorf("the failed network is in force at %d: %v", at, err)
 	}
-	if got := m.Checks(); len(got) != 1 || got[0].State != api.Err || got[0].Reason != "network bad has failed on this node: does not fit" {
+	if got := m.Checks(); len(got) != 1 || got[0].State != api.Err || got[0].Problem != "network bad has failed on this node: does not fit" {
 		t.Errorf("status: %+v", got)
 	}
 	c.mu.Lock()
