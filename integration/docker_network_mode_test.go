@@ -108,7 +108,7 @@ func (b *discoveryBed) explainsHostMode() {
 	server.awaitName("home-assistant")
 	server.says("/", printedCommand(b.t, out, "stellar port add 8123/tcp"), 0)
 	b.serves("http://server:8123/", "assistant")
-	server.awaitTrace("far", "home_assistant:8123", "", "the external service home-assistant stands for it")
+	server.awaitTrace("far", "home_assistant:8123", "", "the trace goes to its external service home-assistant")
 	server.says("/", "stellar port add 8124 home_assistant:8123", exitNotFound, "its external service, home-assistant")
 }
 

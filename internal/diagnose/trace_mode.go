@@ -42,7 +42,7 @@ func (d directory) destinationEnd(typed string, source typedEnd) typedEnd {
 		if !exists || s.State == api.ExternalDetached {
 			return typed, ""
 		}
-		return external.Namespace + "/" + s.Name, fmt.Sprintf("%s uses the network of its host, where the external service %s stands for it", c.Name, s.Name)
+		return external.Namespace + "/" + s.Name, fmt.Sprintf("%s uses its host's network, so the trace goes to its external service %s", c.Name, s.Name)
 	})
 	if end.standIn != "" {
 		end.standIn += "; clients must use a name of the latter"

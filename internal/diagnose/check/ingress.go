@@ -71,7 +71,7 @@ func closingFix(network string) cause.Fix {
 	return cause.Fix{
 		Text: fmt.Sprintf("stellar network set %s --allow-from %s", network, ipam.AllowNone),
 		Caveat: cause.Caveat{Effect: "the fix cuts off all clients outside the cluster that connect to a container's own address, but not those of published or forwarded ports; " +
-			"to keep a client, give its address in place of none"},
+			"to keep a client, replace the word none by its address"},
 	}
 }
 
