@@ -57,7 +57,9 @@ func TestStaleFlowsAfterLoss(t *testing.T) {
 		b.run()
 		c := b.attachWithFlows("172.16.0.2")
 		c.kill()
-		c.ns.Close()
+		if err := c.ns.Close(); err != nil {
+			t.Fatal(err)
+		}
 		wait.Until(t, "the link disappears", func() error { return b.lostOnly(c.spec.Owner) })
 		if err := b.n.Detach(t.Context(), c.spec.Owner); err != nil {
 			t.Fatal(err)

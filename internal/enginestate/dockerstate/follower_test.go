@@ -147,14 +147,17 @@ func TestEventsWakeOnlyTheirReader(t *testing.T) {
 			c.apply(event)
 		}
 	}
-	if send("health_status: healthy"); calls != 0 {
+	send("health_status: healthy")
+	if calls != 0 {
 		t.Error("a change is reported although nobody has asked for the health")
 	}
 	c.Paused("web")
-	if send("create", "start", "rename", "connect", "disconnect", "kill", "stop"); calls != 0 || c.Health("web", time.Now()) != Healthy {
+	send("create", "start", "rename", "connect", "disconnect", "kill", "stop")
+	if calls != 0 || c.Health("web", time.Now()) != Healthy {
 		t.Errorf("events for listings have changed the health, or caused %d calls", calls)
 	}
-	if send("pause", "unpause", "health_status: unhealthy", "die"); calls != 4 {
+	send("pause", "unpause", "health_status: unhealthy", "die")
+	if calls != 4 {
 		t.Errorf("%d calls after four changes", calls)
 	}
 }
