@@ -280,7 +280,8 @@ func (a *Agent) Endpoints() []Endpoint {
 	return a.EndpointsWith(func(*Endpoint) bool { return true })
 }
 
-// EndpointsWith returns those of Endpoints that are wanted. wanted runs under a lock, and must neither change nor keep its argument.
+// EndpointsWith returns the endpoints for which wanted is true. The function wanted runs under a lock, and must neither
+// change nor keep its argument.
 func (a *Agent) EndpointsWith(wanted func(*Endpoint) bool) []Endpoint {
 	var out []Endpoint
 	a.mu.Lock()

@@ -35,7 +35,8 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 		config = nil
 	}
 	mayBeOfCtr := c.Docker == nil && c.Labels[nerdctlstate.Networks] == ""
-	cniUnknown := first && config != nil && !c.CNI && mayBeOfCtr
+	mayHideCNI := mayBeOfCtr && !c.CNI // ctr 1.x leaves no mark of --cni on the record.
+	cniUnknown := first && config != nil && mayHideCNI
 	if cniUnknown && in.agent.cfg.ClientCNI != nil {
 		in.c.initial.cni = in.agent.cfg.ClientCNI(in.c.Key)
 	}

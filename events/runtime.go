@@ -9,7 +9,7 @@ import (
 func runtimeBinary(r *containersapi.Container) string {
 	var options runcoptions.Options
 	if r.GetRuntime().GetOptions().UnmarshalTo(&options) != nil {
-		return "" // The record has no options, or those of another shim.
+		return "" // The record has no options, or the options of another shim.
 	}
 	return options.GetBinaryName()
 }

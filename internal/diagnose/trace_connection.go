@@ -133,8 +133,8 @@ func (p *parts) areDockerNeighbours(f *trace.Facts) bool {
 	return areConnected && local.Network == remote.Network
 }
 
-// inspectCaptures warns if a program in the local container of a connected network captures packets, and misses those of
-// another machine.
+// inspectCaptures warns if a program in the local container of a connected network captures packets, and misses the
+// packets of another machine.
 func inspectCaptures(f *trace.Facts, place trace.Place) []api.TraceHop {
 	if place.NS < 0 || f.SameNode || !f.ConnectedAddress.IsValid() {
 		return nil

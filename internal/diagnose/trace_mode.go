@@ -100,7 +100,8 @@ func (e typedEnd) isMissing() bool { return e.at.name == "" }
 // isKeptOutside reports whether the end is a running service that has no endpoint because of its network mode.
 func (e typedEnd) isKeptOutside() bool {
 	isOutside := e.outside.Running && len(e.outside.Networks) == 0
-	return isOutside && e.at.service != nil && e.outside.NetworkMode != "" && len(e.at.service.Networks) == 0
+	isServiceWithoutNetwork := e.at.service != nil && len(e.at.service.Networks) == 0
+	return isOutside && isServiceWithoutNetwork && e.outside.NetworkMode != ""
 }
 
 // refuseOutside returns the error for the first end that is a container outside Stellar's networks, or nil. t and err are the

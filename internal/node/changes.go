@@ -44,7 +44,7 @@ func (n *Node) agentChanged(p *parts, change agent.Change) {
 	}
 }
 
-// containerHinted is called for each event of containerd, including those of containers that the agent does not manage.
+// containerHinted is called for each event of containerd, even if the agent does not manage the container.
 // Discovery reports such containers if they belong to a project. While a Docker network is connected, Docker's
 // containers also reserve their names; see localNames.
 func (n *Node) containerHinted(p *parts, key events.Key) {

@@ -7,7 +7,7 @@ import "slices"
 type Kind struct {
 	Code  string
 	Scope Scope
-	// Noun is what the subjects are, such as "container". If it is set, a node merges the findings that have one fix.
+	// Noun names the subjects, such as "container". If Noun is set, a node merges the findings that have one fix.
 	Noun   string
 	Traits Traits
 	// Report applies if the code is the name of a status check.

@@ -25,7 +25,7 @@ type Holders interface {
 	All() []holder.Lease
 }
 
-// Leases returns those that h has.
+// Leases returns the agent's view of the holders' leases.
 func (n *Member) Leases(h Holders) Leases {
 	return Leases{h, n.Barred}
 }

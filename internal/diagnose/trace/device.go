@@ -10,8 +10,8 @@ import (
 )
 
 // A container of a connected network has Docker's interface, usually eth0, and Stellar's beside it. Only Docker's interface
-// carries the traffic of its neighbours, and only Stellar's that of other machines. This file explains the programs that are
-// bound to one of the two.
+// carries the traffic of its neighbours, and only Stellar's interface carries the traffic of other machines. This file
+// explains the programs that are bound to one of the two interfaces.
 
 // whatCapture labels the hop about a program that captures packets in a container.
 const whatCapture = "capture"

@@ -38,8 +38,8 @@ func ListeningDevices(namespace int, port uint16) (devices []string, err error) 
 	return devices, err
 }
 
-// CapturingDevices returns the interface of each packet socket of a network namespace that receives all protocols, as those of
-// tcpdump and Suricata do. The name is "" for a socket that captures on all interfaces.
+// CapturingDevices returns the interface of each packet socket of a network namespace that receives all protocols, as the
+// sockets of tcpdump and Suricata do. The name is "" for a socket that captures on all interfaces.
 func CapturingDevices(namespace int) (devices []string, err error) {
 	const protocolColumn, interfaceColumn = 3, 4
 	allProtocols := fmt.Sprintf("%04x", unix.ETH_P_ALL)

@@ -136,7 +136,8 @@ func (r request) findOutsider(view netmode.View) (netmode.Container, bool) {
 		isOnNode := node == "" || node == c.Node
 		isInProject := project == "" || project == c.Project || strings.EqualFold(project, c.Name)
 		isOutside := c.Running && len(c.Networks) == 0
-		if isPinned := isOnNode && isInProject; hasName && isPinned && isOutside {
+		isPinned := isOnNode && isInProject
+		if hasName && isPinned && isOutside {
 			return c, true
 		}
 	}
