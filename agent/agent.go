@@ -130,6 +130,7 @@ type Agent struct {
 	mu         sync.Mutex // guards the block; never locked over I/O
 	containers map[subject]*container
 	hints      map[subject]*hint
+	duringPass map[subject][]events.Hint // has a key for each running pass; see scheduleInspection
 	clients    map[subject]*client
 	looking    map[subject]context.CancelFunc // ends a look under way when a client begins to wait
 	passes     uint64                         // passes begun, over all containers
@@ -164,7 +165,8 @@ func New(cfg Config) *Agent {
 	a := &Agent{
 		cfg: cfg, log: cfg.Logger, now: time.Now, queue: newQueue(), events: newEventLog(),
 		requests: newRequests(cfg.Dir, cfg.Boot), adoption: make(chan struct{}), settled: make(chan struct{}), pendingDelsDone: make(chan struct{}),
-		containers: map[subject]*container{}, hints: map[subject]*hint{}, clients: map[subject]*client{}, looking: map[subject]context.CancelFunc{},
+		containers: map[subject]*container{}, hints: map[subject]*hint{}, duringPass: map[subject][]events.Hint{},
+		clients: map[subject]*client{}, looking: map[subject]context.CancelFunc{},
 		attaching: map[netsetup.NSID]subject{}, history: newAddressHistory(cfg.Dir), reclaiming: map[ipam.Owner]bool{},
 	}
 	a.onExit, a.waits = a.waitExit, realWaits{}

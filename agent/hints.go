@@ -40,12 +40,13 @@ func (a *Agent) Hint(h events.Hint) {
 	}
 	s := subject{Key: h.Key}
 	a.mu.Lock()
-	p, postponed := a.hintLocked(s), a.canPostpone(s, h)
+	defer a.mu.Unlock()
+	p := a.hintLocked(s)
 	switch h.Topic {
 	case events.TaskCreate:
 		// A restored checkpoint announces pid 0: not a process. Its task is found by a look.
 		p.pid, p.created, p.received = int(h.PID), h.Time, h.Received
-		if p.pid != 0 && a.cfg.Hold != nil && !postponed {
+		if p.pid != 0 && a.cfg.Hold != nil && !a.canPostpone(s, h) {
 			a.cfg.Hold.Second(h.Key, p.pid, h.Time)
 		}
 	case events.TaskExit, events.TaskDelete:
@@ -61,15 +62,7 @@ func (a *Agent) Hint(h events.Hint) {
 	case events.ContainerCreate, events.ContainerUpdate:
 		p.record = true
 	}
-	a.mu.Unlock()
-	switch {
-	case postponed:
-		a.queue.addAfter(s, postponeFor)
-	case h.Topic == events.ContainerCreate, h.Topic == events.TaskCreate:
-		a.queue.addUrgent(s)
-	default:
-		a.queue.add(s)
-	}
+	a.scheduleInspection(s, h)
 }
 
 // hintLocked returns the hint for the next pass over s, to change it. The caller holds the
@@ -179,6 +172,7 @@ func (a *Agent) takeHint(s subject) (h hint, pass uint64) {
 	defer a.mu.Unlock()
 	h = *a.hintLocked(s)
 	delete(a.hints, s)
+	a.duringPass[s] = nil
 	a.passes++
 	return h, a.passes
 }
@@ -189,6 +183,11 @@ func (a *Agent) endPass(s subject, pass uint64) {
 	defer a.mu.Unlock()
 	if c := a.containers[s]; c != nil {
 		c.endPass(pass)
+	}
+	arrived := a.duringPass[s]
+	delete(a.duringPass, s)
+	for _, h := range arrived {
+		a.scheduleInspection(s, h)
 	}
 	if len(a.pending) > 0 {
 		delete(a.pending, s)

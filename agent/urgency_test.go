@@ -23,6 +23,48 @@ func TestInspectionsOfOneLife(t *testing.T) {
 	})
 }
 
+// TestEventsDuringDetach counts the inspections after the exit of a labelled container. The process handle reports the exit
+// first, so containerd's events arrive while the agent is already detaching the endpoint.
+func TestEventsDuringDetach(t *testing.T) {
+	withAgent(t, func(b *bed) {
+		x := b.running("web", with())
+		b.wait(2 * postponeFor)
+		before := b.c.looked(x.Key)
+		var delayed []events.Hint
+		b.c.filter = func(h events.Hint) int {
+			delayed = append(delayed, h)
+			return 0
+		}
+		b.c.exit(x)
+		b.c.filter = nil
+		time.Sleep(100 * time.Microsecond) // An inspection takes a millisecond.
+		for _, h := range delayed {
+			b.a.Hint(h)
+		}
+		b.wait(postponeFor / 2)
+		b.want(x, StateBound)
+		b.wantLinks(0)
+		if got := b.c.looked(x.Key) - before; got != 1 {
+			b.Errorf("%d inspections after the exit, want 1", got)
+		}
+	})
+}
+
+// TestEventDuringPassIsNotDelayed checks that a task is attached at once if its event arrives during an inspection that
+// does not see the task yet.
+func TestEventDuringPassIsNotDelayed(t *testing.T) {
+	withAgent(t, func(b *bed) {
+		x := b.c.create(key("web"), with())
+		time.Sleep(1100 * time.Microsecond) // containerd has answered, and the agent is allocating the address.
+		if !b.a.queue.busy(subject{Key: x.Key}) || b.c.looked(x.Key) != 1 {
+			b.Fatal("the first pass is not running, or has not inspected the container")
+		}
+		b.c.task(x)
+		b.wait(10 * time.Millisecond)
+		b.want(x, StateAttached)
+	})
+}
+
 // TestPostponedInspectionFollows checks that the agent learns of a task that needs no action, and that a label still takes
 // effect at once meanwhile.
 func TestPostponedInspectionFollows(t *testing.T) {
