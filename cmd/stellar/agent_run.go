@@ -29,6 +29,7 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	raisePriority(opts.Logger)
+	relaxTimers(opts.Logger)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(agentGCPercent)
 	}

@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"os"
 	"strconv"
+	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -31,5 +33,17 @@ func raisePriority(log *slog.Logger) {
 	}
 	if err != nil {
 		log.Debug("the agent runs at its ordinary priority", "err", err)
+	}
+}
+
+// agentTimerSlack is how long the kernel may delay the agent's timers; the default is 50 µs. After each wake-up of the
+// process, Go's runtime monitor polls every 20 µs for a while. With the default, these polls take about a third of an idle
+// agent's CPU time. The slack does not delay the agent's reaction to a message or an event.
+const agentTimerSlack = 300 * time.Microsecond
+
+// relaxTimers gives the agent's threads their timer slack. Later threads inherit it.
+func relaxTimers(log *slog.Logger) {
+	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(agentTimerSlack), 0); errno != 0 {
+		log.Debug("the agent keeps the default timer slack", "err", errno)
 	}
 }
