@@ -15,9 +15,12 @@ func (a *Announcer) replicate(ctx context.Context) {
 	retry := time.AfterFunc(offerRetry, func() { chans.Notify(a.announce) })
 	defer retry.Stop()
 	for chans.Wait(ctx, a.announce) {
+		began := time.Now()
+		names, services := a.dueCommands()
+		planning := time.Since(began)
 		// The leader rejects container names while any member runs a release that is too old for them. Services go into
 		// separate log entries, so that they are not rejected along with the names.
-		err := errors.Join(a.propose(ctx, planNames), a.propose(ctx, planService))
+		err := errors.Join(a.propose(ctx, names), a.propose(ctx, services))
 		if err != nil && lastErr == nil && ctx.Err() == nil {
 			a.cfg.Logger.Info("cannot publish container names and services to the cluster yet, will retry", "err", err)
 		}
@@ -26,25 +29,33 @@ func (a *Announcer) replicate(ctx context.Context) {
 		if err != nil {
 			retry.Reset(offerRetry)
 		}
-		chans.Sleep(ctx, offerPause)
+		chans.Sleep(ctx, min(max(offerPause, (refreshDivisor-1)*planning), probeSoon)) // Planning reads all endpoints.
 	}
 }
 
-// propose calls plan for each local endpoint, and proposes the resulting commands in batches. It skips endpoints whose
+// dueCommands returns the commands that bring the local endpoints' names and services up to date. It skips endpoints whose
 // leases have not been replicated yet. They are retried when the lease appears in the state.
-func (a *Announcer) propose(ctx context.Context, plan func(*ipam.State, ipam.Lease, *offer) ipam.Command) error {
-	var due []ipam.Command
+func (a *Announcer) dueCommands() (names, services []ipam.Command) {
 	a.cfg.View(func(s *ipam.State) {
 		for _, o := range a.latest.Load().offers {
 			l, ok := s.Lease(o.Addr)
 			ownsLease := ok && l.Owner == o.Owner && l.Node == a.cfg.Node
-			if ownsLease && l.State != ipam.Cooling {
-				if c := plan(s, l, o); c != nil {
-					due = append(due, c)
-				}
+			if !ownsLease || l.State == ipam.Cooling {
+				continue
+			}
+			if c := planNames(s, l, o); c != nil {
+				names = append(names, c)
+			}
+			if c := planService(s, l, o); c != nil {
+				services = append(services, c)
 			}
 		}
 	})
+	return names, services
+}
+
+// propose proposes commands in batches.
+func (a *Announcer) propose(ctx context.Context, due []ipam.Command) error {
 	for len(due) > 0 {
 		n := min(len(due), ipam.MaxCommands/4)
 		if err := a.cfg.Propose(ctx, due[0], due[1:n]...); err != nil {

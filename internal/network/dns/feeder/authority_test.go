@@ -146,7 +146,8 @@ func (b *agentBed) sync() {
 		}
 		b.announcer.refresh(false)
 		if b.led {
-			if err := errors.Join(b.announcer.propose(b.t.Context(), planNames), b.announcer.propose(b.t.Context(), planService)); err != nil {
+			names, services := b.announcer.dueCommands()
+			if err := errors.Join(b.announcer.propose(b.t.Context(), names), b.announcer.propose(b.t.Context(), services)); err != nil {
 				b.t.Fatal(err)
 			}
 		}
