@@ -6,16 +6,20 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
+// flushStaleEvery is the longest time for which an unused address keeps its conntrack entries.
+const flushStaleEvery = 5 * time.Second
+
 // staleAddrs holds the addresses whose endpoints are gone, but whose conntrack and neighbour entries may still exist.
 //
 // To find an address's connections, the kernel walks its whole conntrack table. That takes milliseconds even if the table
-// is empty, which is more than an attach costs. Run therefore flushes all stale addresses together, once a second. They
+// is empty, which is more than an attach costs. Run therefore flushes all stale addresses together, periodically. They
 // are flushed at once before one of them is used again, and before a port is published.
 type staleAddrs struct {
 	flushing sync.Mutex // held during a flush
@@ -59,7 +63,7 @@ func (s *staleAddrs) remove(addrs []netip.Addr) {
 func (n *Network) MarkStale(a netip.Addr) { n.links.stale.add(a) }
 
 // FlushIfStale returns when the entries of the address's previous user are gone. It costs nothing unless the address was
-// detached or released within the last second. Attach calls it; call it also before an address is used in another way.
+// detached or released within flushStaleEvery. Attach calls it; call it also before an address is used in another way.
 func (n *Network) FlushIfStale(a netip.Addr) {
 	if !n.links.stale.has(a) {
 		return

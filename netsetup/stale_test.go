@@ -26,7 +26,7 @@ func TestStaleFlows(t *testing.T) {
 				b.t.Fatal(err)
 			}
 		},
-		"Run polls": func(b *bed, detached, _ *container) {
+		"Run flushes periodically": func(b *bed, detached, _ *container) {
 			b.run()
 			wait.Until(b.t, "the connections are deleted", func() error { return b.expectFlows(detached, false) })
 		},

@@ -32,6 +32,9 @@ const (
 	// straysEvery is the least time between two readings of the table of connections,
 	// which is large on a busy host, where others may change rules all the time.
 	straysEvery = time.Minute
+	// After an interrupted dump, the retry waits interruptedPause times as long as the failed step took. With thousands of
+	// links, a dump takes so long that each retry fails too while containers start, and it slows their attaches.
+	interruptedPause = 10
 )
 
 // Run keeps what Ensure and Attach made as they made it, until ctx ends, and
@@ -69,7 +72,8 @@ func (n *Network) Run(ctx context.Context) error {
 // watcher is the state of Run. One goroutine records notifications as pending changes, another handles them.
 type watcher struct {
 	n           *Network
-	interrupted bool   // a dump was interrupted: the next poll is an audit
+	interrupted bool // a dump was interrupted: the first poll after retryAt is an audit
+	retryAt     time.Time
 	seen        uint32 // others' changes of rules, at the last check
 	tablesSeen  uint32 // the same, when checkTables last found the tables
 	nodeVersion int64  // nodeLinks.version at the last repair of all endpoints
@@ -133,6 +137,7 @@ func (w *watcher) take() changes {
 
 func (w *watcher) loop(ctx context.Context) {
 	poll := chans.NextTick(pollEvery)
+	flush := chans.NextTick(flushStaleEvery)
 	audit := chans.TickWithin(w.n.cfg.AuditEvery)
 	w.try(ctx, w.audit)
 	for {
@@ -151,13 +156,15 @@ func (w *watcher) loop(ctx context.Context) {
 			w.tryOnceChecked(ctx, w.checkTables)
 		case <-poll:
 			poll = chans.NextTick(pollEvery)
-			w.n.links.flushStale()
-			if w.interrupted {
+			if w.interrupted && time.Now().After(w.retryAt) {
 				w.interrupted = false
 				w.try(ctx, w.audit)
 			} else {
 				w.tryOnceChecked(ctx, w.poll)
 			}
+		case <-flush:
+			flush = chans.NextTick(flushStaleEvery)
+			w.n.links.flushStale()
 		case <-audit:
 			audit = chans.TickWithin(w.n.cfg.AuditEvery)
 			w.try(ctx, w.periodicAudit)
@@ -174,8 +181,9 @@ func (w *watcher) tryOnceChecked(ctx context.Context, step func(context.Context)
 }
 
 // try logs a failure, and the next audit retries. An interrupted dump is normal when hundreds of
-// containers end at once; the next poll retries that.
+// containers start or end at once; a later poll retries that.
 func (w *watcher) try(ctx context.Context, step func(context.Context) error) {
+	began := time.Now()
 	err := step(ctx)
 	if err != nil {
 		w.needsAudit.Store(true)
@@ -183,7 +191,7 @@ func (w *watcher) try(ctx context.Context, step func(context.Context) error) {
 	switch {
 	case err == nil || ctx.Err() != nil:
 	case errors.Is(err, netlink.ErrDumpInterrupted):
-		w.interrupted = true
+		w.interrupted, w.retryAt = true, time.Now().Add(interruptedPause*time.Since(began))
 	case logs.IsTransient(err):
 		w.n.log.Info("network repair postponed", "reason", brief(err))
 	default:
