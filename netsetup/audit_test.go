@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -67,6 +68,25 @@ func TestConcernsAudit(t *testing.T) {
 		if got := w.concernsAudit(unix.RTM_NEWNEIGH, tt.msg.Serialize()); got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}
+	}
+}
+
+// TestInterruptedDumpDelaysRetry checks that the pause after an interrupted dump grows with the time that the dump took.
+func TestInterruptedDumpDelaysRetry(t *testing.T) {
+	t.Parallel()
+	const dumpTime = 20 * time.Millisecond
+	w := &watcher{n: newBed(t).n}
+	var failedAt time.Time
+	w.try(t.Context(), func(context.Context) error {
+		<-time.After(dumpTime)
+		failedAt = time.Now()
+		return netlink.ErrDumpInterrupted
+	})
+	if !w.interrupted {
+		t.Fatal("no retry is planned")
+	}
+	if pause := w.retryAt.Sub(failedAt); pause < interruptedPause*dumpTime {
+		t.Errorf("the retry follows after %v, want at least %v", pause, interruptedPause*dumpTime)
 	}
 }
 
