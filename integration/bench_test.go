@@ -23,11 +23,14 @@ func BenchmarkTable(b *testing.B) {
 		name  string
 		bench func(*testing.B, *table)
 	}{
-		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"Node", benchOneNode}, {"Ready", benchReady}, {"Commands", benchCommands},
+		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"Node", benchOneNode},
 		{"Runtime", benchRuntime}, {"Join", benchJoin}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
 		{"Throughput", benchThroughput}, {"Realistic", benchRealistic}, {"Idle", benchRealisticIdle}, {"Tunnel", benchTunnel},
 		{"Names", benchNames}, {"Ports", benchPorts}, {"Compose", benchCompose}, {"Docker", benchDocker},
 		{"Forward", benchForward}, {"Visitor", benchVisitor}, {"Exit", benchExit}, {"External", benchExternal}, {"IPv6", benchIPv6},
+		// These sections start thousands of containers in bursts, which is the heaviest load on the machine. They come
+		// last, so that a failure of the machine under that load costs no other section's results.
+		{"Commands", benchCommands}, {"Ready", benchReady},
 	} {
 		t.section(b, s.name, s.bench)
 	}
