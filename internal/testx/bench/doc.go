@@ -16,7 +16,7 @@ const minTailSamples = 100
 // Documentation is what a report contributes to the manual.
 type Documentation struct {
 	Page       string // Markdown for docs/performance.md: the README's table, the chart and all other tables
-	Benchmarks string // Markdown for docs/internals/benchmarks.md: floors and goals, and the detailed tables
+	Benchmarks string // Markdown for docs/internals/benchmarks.md: the detailed tables
 	Headline   string // Markdown for README.md; each of its figures is in Page
 	Chart      string // docs/images/performance.svg
 }
@@ -27,12 +27,11 @@ func (r Report) Documentation() (Documentation, error) {
 	if err := checkSources(rows); err != nil {
 		return Documentation{}, err
 	}
-	results, err := r.results()
-	if err != nil {
+	if _, err := r.results(); err != nil {
 		return Documentation{}, err
 	}
 	return Documentation{
-		Page: r.tables(rows), Benchmarks: verdictTable(results) + r.details(rows), Headline: r.headline(rows), Chart: chart(rows),
+		Page: r.tables(rows), Benchmarks: r.details(rows), Headline: r.headline(rows), Chart: chart(rows),
 	}, nil
 }
 
@@ -119,7 +118,7 @@ func (r Report) tables(rows map[string]Row) string {
 
 // details returns the tables that only docs/internals/benchmarks.md has.
 func (r Report) details(rows map[string]Row) string {
-	out := "\n## Traffic with Docker\n\n" + dockerRatioTable(rows)
+	out := "## Traffic with Docker\n\n" + dockerRatioTable(rows)
 	for _, table := range detailTables {
 		out += r.section(table, rows)
 	}
@@ -159,13 +158,17 @@ func peerRatioTable(rows map[string]Row) string {
 	return out.String()
 }
 
-// ratioRange formats the lowest and the highest of the named ratios, or a single ratio if both round to the same text.
+// ratioRange formats the lowest and the highest of the named ratios.
 func ratioRange(names []string, rows map[string]Row) string {
 	var values []float64
 	for _, name := range names {
 		values = append(values, rows[name].P50)
 	}
-	lowest, highest := fmt.Sprintf("%.2f×", slices.Min(values)), fmt.Sprintf("%.2f×", slices.Max(values))
+	return rangeText(fmt.Sprintf("%.2f×", slices.Min(values)), fmt.Sprintf("%.2f×", slices.Max(values)))
+}
+
+// rangeText joins the two ends of a range, or returns one of them if both have the same text.
+func rangeText(lowest, highest string) string {
 	if lowest == highest {
 		return lowest
 	}
@@ -188,7 +191,7 @@ func spread(r Row) string {
 	if len(r.Samples) == 0 {
 		return median(r)
 	}
-	return rounded(slices.Min(r.Samples), r.Unit) + " to " + rounded(slices.Max(r.Samples), r.Unit)
+	return rangeText(rounded(slices.Min(r.Samples), r.Unit), rounded(slices.Max(r.Samples), r.Unit))
 }
 
 // tail returns the row's p99 as a suffix of its median, or "" if it has too few samples for one.

@@ -79,8 +79,7 @@ func TestRender(t *testing.T) {
 	for _, tc := range []struct{ text, want string }{
 		{doc.Page, "| CNI ADD | 100 ms (p99: 2.50 ms) | bridge + host-local: 100 ms |"},
 		{doc.Benchmarks, "with 2,000 containers"},
-		{doc.Benchmarks, "| `Names` | DNS queries a second / CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
-		{doc.Benchmarks, "| **≤ 1.100 ms: missed** |"},
+		{doc.Headline, "| the same, 16 at once | 100 ms | no network: 100 ms; CNI's bridge: 100 ms |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
 		{doc.Headline, "where the CPU is the limit | 99.95× | a host without Stellar |"},
 		{doc.Headline, "100 Mbit/s | 100 ms | bare WireGuard: 100 ms; `ssh -R`: 100 ms |"},
@@ -173,6 +172,9 @@ func TestHeadlineShowsRange(t *testing.T) {
 func TestSpread(t *testing.T) {
 	t.Parallel()
 	if got, want := spread(Row{Unit: "ms", P50: 118, Samples: []float64{118, 150, 100}}), "100 ms to 150 ms"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got, want := spread(Row{Unit: "ms", P50: 450, Samples: []float64{449.8, 450.1}}), "450 ms"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -24,16 +24,17 @@ func byHandTunnels(measure string) []baseline {
 	return []baseline{{"bare WireGuard", measure + "bare WireGuard"}, {"`ssh -R`", measure + "ssh -R"}}
 }
 
-// headlineRows has four rows for labelled containers on a LAN, and then four for a homelab with Docker.
+// headlineRows has rows for labelled containers on a LAN, and then rows for a homelab with Docker. A user can observe each
+// of its figures, so it has no times of function calls.
 var headlineRows = []headlineRow{
 	{figure: figure{label: "containers whose network is ready at their first instruction, started 50 at a time", source: readyInBursts, share: true,
 		beside: []baseline{{"without Stellar's pause at the start", readyInBursts + ", without the hold"}}}},
-	{figure: figure{label: "time to give a container its address and its interface", source: "Attach: own part + lease, mode bridge",
-		beside: []baseline{{"CNI's bridge and host-local, including their start", "Attach: CNI bridge + host-local v1.9.1, ADD (exec), mode bridge"}}}},
+	{figure: wholeCommand("`ctr run --rm … true` with the label", ctrOne, cniBridge)},
+	{figure: wholeCommand("the same, 16 at once", ctrBurst, cniBridge)},
+	{figure: wholeCommand("`nerdctl run --rm … true` with the label", nerdctlOne, cniBridge)},
+	{figure: wholeCommand("the same, 16 at once", nerdctlBurst, cniBridge)},
 	{figure: figure{label: "speed of traffic between labelled containers of two machines, where the CPU is the limit"},
 		ratios: againstPlugins(twoNodes, " and VXLAN"), against: "CNI over VXLAN"},
-	{figure: figure{label: "addresses leased through Raft, by 256 callers in a cluster of three", source: "Leases: leases by 256 callers on a follower of three",
-		beside: []baseline{{"etcd 3.4", "Leases: etcd 3.4, create if absent, 256 callers on a follower of three"}}}},
 
 	{figure: figure{label: "a visitor's download through a forwarded port, on a home's line of 100 Mbit/s",
 		source: visitorDownload + "a forwarded port", beside: byHandTunnels(visitorDownload)}},

@@ -122,11 +122,10 @@ func againstPlugins(path, overlay string) (names []string) {
 // page lists the tables of docs/performance.md.
 var page = []table{
 	{"Starting containers", []figure{
+		wholeCommand("`docker run --rm … true` with the label", dockerOne, dockerBridge),
+		wholeCommand("the same, 16 at once", dockerBurst, dockerBridge),
 		{label: "from containerd's event to a working network, DNS included", source: attachTime},
 		{label: "the same in a cluster of three nodes", source: "Cluster: /tasks/create → endpoint up, on one node alone: on the followers"},
-		{label: "a whole `ctr run` of a program that exits at once", source: heldRun,
-			beside: []baseline{{"without the hold", heldRun + ": without the hold"}}},
-		{label: "the same with `stellar-runc`", source: runcRun, beside: []baseline{{"runc", runcRun + ": by runc"}}},
 		{label: "CNI ADD", source: "Node: CNI ADD, stellar-cni (exec)", chart: "CNI ADD",
 			beside: []baseline{{"bridge + host-local", "Node: CNI ADD, bridge + host-local v1.9.1 (exec)"}}},
 		{label: "attach rate while a node fills up to {n} endpoints", source: "Node4k: one attachment of a node, lease and all, 8 at a time: rate"},
@@ -142,6 +141,8 @@ var page = []table{
 	}},
 	{"Cluster", []figure{
 		{label: "time of a lease through Raft, with a single caller", source: oneLease, beside: []baseline{{"etcd", oneLease + ": etcd"}}},
+		{label: "leases by 256 callers in a cluster of three", source: "Leases: leases by 256 callers on a follower of three",
+			beside: []baseline{{"etcd 3.4", "Leases: etcd 3.4, create if absent, 256 callers on a follower of three"}}},
 		{label: "from `cluster join` until all other nodes, up to 20, route to the new one", source: "Join: cluster join typed → routed on all peers, 1 to 20"},
 		{label: "from the leader's death until the cluster commits a new address", source: failover},
 		{label: "pings lost between containers meanwhile, of {n}", source: failover + ": pings lost between containers of the others, every 10 ms"},
@@ -165,6 +166,15 @@ var detailTables = []table{
 		{label: "the same through a grant", source: smallPackets + twoNodes + granted,
 			beside: []baseline{{"with the fast path, which does not cover it", smallPackets + twoNodes + granted + fast}}},
 		{label: "the same in a named network, with ten times the networks, grants and ports", source: smallPackets + twoNodes + named + ", tenfold"},
+	}},
+	{"One container", []figure{
+		{label: "its address and its interface, as function calls", source: "Attach: own part + lease, mode bridge",
+			beside: []baseline{{"CNI's bridge and host-local, as programs", "Attach: CNI bridge + host-local v1.9.1, ADD (exec), mode bridge"}}},
+		{label: "`ctr run --rm … true` on a single node with containerd 1.6", source: heldRun,
+			beside: []baseline{{"without the hold", heldRun + ": without the hold"}}},
+		{label: "the same with `stellar-runc`", source: runcRun, beside: []baseline{{"runc", runcRun + ": by runc"}}},
+		{label: "CPU time of the agent for a labelled container's life, in a burst of ctr", source: ctrBurst + ": CPU of the agent for a labelled container",
+			beside: []baseline{{"an unlabelled container", ctrBurst + ": CPU of the agent for an unlabelled container"}}},
 	}},
 	{"Idle nodes with containerd", []figure{
 		idle("agent and DNS server, of one core, with {n} containers of containerd", idleCPU),

@@ -71,18 +71,3 @@ func (r Report) Verdicts(w io.Writer) error {
 	}
 	return errors.Join(err, tw.Flush())
 }
-
-// verdictTable is Verdicts as Markdown, for docs/internals/benchmarks.md.
-func verdictTable(results []result) string {
-	var table strings.Builder
-	for _, res := range results {
-		goal := res.goal()
-		if !res.meets(res.worst.P50, res.Goal) {
-			goal = "**" + goal + "**"
-		}
-		fmt.Fprintf(&table, "| `%s` | %s | %s | %s | %s |\n",
-			res.section, res.label, res.measured(), res.format(res.Floor, res.worst.Unit), goal)
-	}
-	return "These are the [kept figures](../performance.md). Where a measure has several modes or paths, the worst counts.\n\n" +
-		"| section | measure | measured | floor | goal |\n|---|---|---|---|---|\n" + table.String()
-}
