@@ -14,14 +14,14 @@ FOUND := $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' ./packaging/go.sh 2>/dev/null)
 GO     = $(or $(FOUND),$(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' ./packaging/go.sh)$(error Go is missing))
 export PATH := $(if $(filter /%,$(FOUND)),$(FOUND:%/go=%):)$(PATH)
 
-# docs/internals/dependencies.md explains the tags, and tiers.BuildTags repeats them for the tests' own builds.
+# docs/internals/dependencies.md explains the tag, and tiers.BuildTags repeats it for the tests' own builds.
 # All use the same flags, so that Go compiles once for them; the user's own stay.
-FLAGS := -buildvcs=false -trimpath -tags=hashicorpmetrics,grpcnotrace
+FLAGS := -buildvcs=false -trimpath -tags=grpcnotrace
 export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(FOUND) env GOFLAGS)) $(FLAGS)))
 # The tag `release` adds the tests of all tiers (CONTRIBUTING.md).
-ALL_TIERS := -tags=hashicorpmetrics,grpcnotrace,release
+ALL_TIERS := -tags=grpcnotrace,release
 # The tag `faults` adds the tagged tests that CI runs.
-CI_TIERS := -tags=hashicorpmetrics,grpcnotrace,faults
+CI_TIERS := -tags=grpcnotrace,faults
 # Only the race detector needs a C compiler.
 export CGO_ENABLED := 0
 test-mutations test-mutations-whole: export CGO_ENABLED := 1
@@ -98,7 +98,7 @@ VULNDB ?= https://vuln.go.dev
 
 .PHONY: govulncheck
 govulncheck: ## Look for known vulnerabilities in what is called (VULNDB=file:///DIR without a network)
-	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 -db $(VULNDB) ./...
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -db $(VULNDB) ./...
 
 .PHONY: deps
 deps: ## Install what any test needs on Debian or Ubuntu; each test target installs its own part

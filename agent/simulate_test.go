@@ -84,7 +84,7 @@ func simulateSeeds(t *testing.T, seeds []uint64) {
 		workers.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(seeds)); i = next.Add(1) - 1 {
 				if w := simulateSeed(seeds[i], false); w.broken != "" && failed.Add(1) <= 100 {
-					t.Errorf("%s\n\treplay: STELLAR_SEED=%d go test -tags hashicorpmetrics,grpcnotrace -run '^TestSimulate$' -v ./agent", w.broken, seeds[i])
+					t.Errorf("%s\n\treplay: STELLAR_SEED=%d go test -tags grpcnotrace -run '^TestSimulate$' -v ./agent", w.broken, seeds[i])
 				}
 			}
 		})

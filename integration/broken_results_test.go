@@ -21,7 +21,7 @@ const brokenDocHead = `<!-- Made by TestBroken of integration. -->
 # Broken set-ups
 
 %d set-ups that are broken on purpose, the first cause that ` + "`stellar check` and `stellar trace`" + ` name, and whether the test has run its fix.
-` + "`STELLAR_UPDATE_DOCS=1 go test -tags hashicorpmetrics,grpcnotrace,release -timeout 45m -run '^TestBroken$' ./integration`" + ` makes this page.
+` + "`STELLAR_UPDATE_DOCS=1 go test -tags grpcnotrace,release -timeout 45m -run '^TestBroken$' ./integration`" + ` makes this page.
 With ` + "`-run '^TestBroken$/NAME'`" + `, it updates only the rows of those set-ups.
 
 **%d right, %d silent, %d wrong. %d healthy set-ups: nothing is found in any.**

@@ -18,7 +18,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/internal/testx/tiers"
 )
 
 // underLoad starts containers on every node, one after the other, until stop is called,
@@ -65,6 +64,9 @@ type release struct {
 // not run beside the program under test.
 var lastRelease = release{"28fd888c", 8}
 
+// releaseTags are the build tags with which the Makefile of the earlier commits built them.
+const releaseTags = "hashicorpmetrics,grpcnotrace"
+
 // build builds the release's program and returns its path. It skips the test in a checkout
 // that lacks the commit.
 func (r release) build(t testing.TB) string {
@@ -80,7 +82,7 @@ func (r release) build(t testing.TB) string {
 	for _, args := range [][]string{
 		{"git", gitDir, "archive", "-o", archive, r.commit},
 		{"tar", "-xf", archive, "-C", source},
-		{"go", "build", "-C", source, "-buildvcs=false", "-trimpath", "-tags", tiers.BuildTags, "-ldflags", "-X main.version=" + r.commit, "-o", program, "./cmd/stellar"},
+		{"go", "build", "-C", source, "-buildvcs=false", "-trimpath", "-tags", releaseTags, "-ldflags", "-X main.version=" + r.commit, "-o", program, "./cmd/stellar"},
 	} {
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")

@@ -7,6 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 need=$(sed -n 's/^go \([0-9.]*\).*/\1/p' go.mod)
+toolchain_version=$(sed -n 's/^toolchain go//p' go.mod)
 
 least() { [ "$(printf '%s\n' "$1" "$2" | sort -V | head -n 1)" = "$1" ]; } # least VERSION ACTUAL
 
@@ -25,7 +26,7 @@ for go in go /usr/local/go/bin/go "$home"/{go,.local/go,sdk/go*}/bin/go /usr/lib
   elif ! least 1.21 "$version"; then
     seen+=("$at is Go $version.")
   elif [[ $toolchain = local* ]]; then
-    seen+=("$at is Go $version. It can fetch Go $need, but GOTOOLCHAIN=$toolchain forbids it: add GOTOOLCHAIN=auto to your make command.")
+    seen+=("$at is Go $version. It can fetch Go $toolchain_version, but GOTOOLCHAIN=$toolchain forbids it: add GOTOOLCHAIN=auto to your make command.")
   else
     fetches=${fetches:-$go}
   fi
@@ -37,7 +38,7 @@ if [ -n "$fetches" ]; then
     echo "$fetches"
     exit
   fi
-  seen+=("$(command -v "$fetches") is older, and could not fetch Go $need.")
+  seen+=("$(command -v "$fetches") is older, and could not fetch Go $toolchain_version.")
 fi
 
 case $(uname -m) in
@@ -53,6 +54,6 @@ get='wget -qO-'
   [ ${#seen[@]} = 0 ] || printf '  %s\n' "${seen[@]}"
   echo "To install it in /usr/local/go, where it is found, type:"
   [ ! -e /usr/local/go ] || echo "  sudo rm -rf /usr/local/go"
-  echo "  $get https://go.dev/dl/go$need.linux-$arch.tar.gz | sudo tar -C /usr/local -xz"
+  echo "  $get https://go.dev/dl/go$toolchain_version.linux-$arch.tar.gz | sudo tar -C /usr/local -xz"
 } >&2
 exit 1

@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 steps=(gofmt ifinit tidy shellcheck actionlint tiers golangci)
-golangci_version=2.12.2
+golangci_version=2.16.0
 actionlint_version=1.7.12
 golangci=$PWD/.cache/golangci-lint-$golangci_version/bin/golangci-lint
 actionlint=$PWD/.cache/actionlint-$actionlint_version/bin/actionlint
@@ -104,10 +104,9 @@ compile() { go list -export -test -tags="$1" "${@:2}" >/dev/null; }
 step_tiers() {
   local tiered
   readarray -t tiered < <(repo grep -lE '^//go:build .*(faults|release)' -- '*.go' | sed -E 's|^(.*)/[^/]*$|./\1/...|' | sort -u)
-  compile hashicorpmetrics,grpcnotrace "${tiered[@]}" &&
-    compile hashicorpmetrics,grpcnotrace,faults "${tiered[@]}" &&
-    compile hashicorpmetrics,grpcnotrace,release "${tiered[@]}" &&
-    compile '' ./raftstore/telemetry
+  compile grpcnotrace "${tiered[@]}" &&
+    compile grpcnotrace,faults "${tiered[@]}" &&
+    compile grpcnotrace,release "${tiered[@]}"
 }
 
 # new_lines prints FILE:LINE for each line that was added or changed since the commit base, and FILE for each untracked file.

@@ -22,7 +22,7 @@
 # the same place, so that what was compiled for one run is good for the next.
 set -euo pipefail
 cd "$(git rev-parse --show-toplevel)"
-export GOFLAGS='-trimpath -buildvcs=false -tags=hashicorpmetrics,grpcnotrace,release'
+export GOFLAGS='-trimpath -buildvcs=false -tags=grpcnotrace,release'
 jobs=${JOBS:-2}
 export copies=$PWD/.cache/mutations
 export header=Test

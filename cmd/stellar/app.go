@@ -116,6 +116,7 @@ func (a *app) root() *cobra.Command {
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
 	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SetUsageFunc(withBareBooleans(root.UsageFunc()))
 	root.Version = version
 	f := root.PersistentFlags()
 	f.StringVarP(&a.address, "address", "a", "", "address of the agent (default unix:///run/stellar/stellar.sock, env STELLAR_ADDRESS)")

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // section is a titled list of subcommands in the help of their parent.
@@ -42,4 +43,21 @@ func sectionsOf(cmd *cobra.Command) []section {
 		}
 	}
 	return sections
+}
+
+// bareBoolean hides the method IsBoolFlag of a flag's value. pflag appends "[=true|false]" to the name of each flag that has it.
+type bareBoolean struct{ pflag.Value }
+
+// withBareBooleans returns a usage function that lists boolean flags by their names alone.
+func withBareBooleans(printUsage func(*cobra.Command) error) func(*cobra.Command) error {
+	return func(cmd *cobra.Command) error {
+		for _, flags := range []*pflag.FlagSet{cmd.LocalFlags(), cmd.InheritedFlags()} {
+			flags.VisitAll(func(f *pflag.Flag) {
+				if f.Value.Type() == "bool" {
+					f.Value = bareBoolean{f.Value}
+				}
+			})
+		}
+		return printUsage(cmd)
+	}
 }

@@ -17,7 +17,7 @@ func TestRefusedFlagBeginsWithReason(t *testing.T) {
 	for command, want := range map[string]string{
 		"port add 2222 git:22 --allow-from": tooMany,
 		"network set proxy --allow-from":    tooMany,
-		"port ls --timeout":                 "stellar: invalid --timeout: time: ",
+		"port ls --timeout":                 "stellar: invalid --timeout: must be a duration",
 	} {
 		var stdout, stderr strings.Builder
 		a := &app{stdout: &stdout, stderr: &stderr, getenv: func(string) string { return "" }}

@@ -41,6 +41,7 @@ func Metrics() []Metric {
 		{Summary, "raft.rpc.appendEntries.storeLogs", "Milliseconds of AppendEntries spent on writing the log.", ""},
 		{Summary, "raft.rpc.installSnapshot", "Milliseconds to take a snapshot from the leader.", ""},
 		{Summary, "raft.rpc.processHeartbeat", "Milliseconds to answer a heartbeat.", ""},
+		{Summary, "raft.rpc.requestPreVote", "Milliseconds to answer a pre-vote request.", ""},
 		{Summary, "raft.rpc.requestVote", "Milliseconds to answer a vote request.", ""},
 		{Counter, "raft.replication.appendEntries.logs", "Entries that the leader has sent to a peer.", "peer_id"},
 		{Summary, "raft.replication.appendEntries.rpc", "Milliseconds that a peer took for entries.", "peer_id"},

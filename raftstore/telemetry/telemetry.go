@@ -1,7 +1,6 @@
 // Package telemetry makes Prometheus metrics of what hashicorp/raft and raft-boltdb
 // measure of themselves. They send it to the one sink of the process that go-metrics
-// has; Collector makes that sink. Package compat is the go-metrics that they use: which
-// one, a build tag decides (docs/internals/dependencies.md).
+// has; Collector makes that sink.
 package telemetry
 
 import (
@@ -9,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	metrics "github.com/hashicorp/go-metrics/compat"
-	sink "github.com/hashicorp/go-metrics/compat/prometheus"
+	metrics "github.com/hashicorp/go-metrics"
+	sink "github.com/hashicorp/go-metrics/prometheus"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

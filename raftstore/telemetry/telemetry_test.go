@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	metrics "github.com/hashicorp/go-metrics/compat"
+	metrics "github.com/hashicorp/go-metrics"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"stellar.io/stellar/internal/testx/need"
@@ -87,15 +87,6 @@ func TestTableIsTheLibraries(t *testing.T) {
 	}
 	for key, what := range sent {
 		t.Errorf("%s (%s) is missing from the table", key, what)
-	}
-}
-
-// TestCollectorWithoutTags: raft's metrics arrive in a plain `go build`, too.
-func TestCollectorWithoutTags(t *testing.T) {
-	t.Parallel()
-	needGo(t)
-	if out, err := exec.Command("go", "test", "-vet=off", "-tags=", "-run", "^TestCollector$", ".").CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
 	}
 }
 

@@ -90,7 +90,7 @@ func Replay(test, pkg string, seed uint64, long bool) string {
 			extra += " " + name + "=" + is
 		}
 	}
-	return fmt.Sprintf(ReplayMark+"%s=%d%s go test -tags hashicorpmetrics,grpcnotrace,release -v -timeout 60m -run '^%s$' %s", EnvSeed, seed, extra, name, pkg)
+	return fmt.Sprintf(ReplayMark+"%s=%d%s go test -tags grpcnotrace,release -v -timeout 60m -run '^%s$' %s", EnvSeed, seed, extra, name, pkg)
 }
 
 // rowMark begins the line of a log that is a row of the table.

@@ -45,7 +45,7 @@ func TestReplay(t *testing.T) {
 	t.Setenv(EnvMode, "mixed")
 	t.Setenv(EnvNoContainerd2, "1")
 	want := "replay: STELLAR_SEED=7 STELLAR_FAULT_LONG=1 STELLAR_TEST_MODE=mixed STELLAR_TEST_NO_CONTAINERD_2=1 " +
-		"go test -tags hashicorpmetrics,grpcnotrace,release -v -timeout 60m -run '^TestFaultX$' ./x"
+		"go test -tags grpcnotrace,release -v -timeout 60m -run '^TestFaultX$' ./x"
 	if got := Replay("TestFaultX/with_a_part", "./x", 7, true); got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}

@@ -14,7 +14,7 @@ import (
 
 // BuildTags are the tags with which the Makefile builds everything. A test that builds a program
 // passes them too, so that it tests what is released and shares Go's build cache.
-const BuildTags = "hashicorpmetrics,grpcnotrace"
+const BuildTags = "grpcnotrace"
 
 // Tier says which command runs a test.
 type Tier string
