@@ -56,7 +56,7 @@ func (rc *Reclaimer) ReclaimProgress() (p ReclaimProgress) {
 			case c.Problem != "" && p.Active && !m.Removed:
 				p.Refused = append(p.Refused, c.name+" "+c.Problem)
 			}
-			for _, name := range strings.Fields(c.UnknownMembers) {
+			for name := range strings.FieldsSeq(c.UnknownMembers) {
 				if _, known := s.NodeByName(name); !known {
 					p.Unknown = append(p.Unknown, name)
 				}
@@ -78,7 +78,7 @@ func (rc *Reclaimer) lostClients() (names []string) {
 	heard := rc.claims.heard(rc.member.Incarnation())
 	rc.member.Store.View(func(s *ipam.State) {
 		for _, c := range heard {
-			for _, name := range strings.Fields(c.MissingClients) {
+			for name := range strings.FieldsSeq(c.MissingClients) {
 				if _, _, back := s.Client(name); !back && time.Since(c.at) < lostClientsShown {
 					names = append(names, name)
 				}

@@ -56,10 +56,8 @@ func RecordedHazards(p project.Project) []string {
 
 // SplitHazard separates the problem in a warning from the suggested fix.
 func SplitHazard(hazard string) (problem, fix string) {
-	if i := strings.LastIndex(hazard, "; "); i >= 0 {
-		return hazard[:i], hazard[i+len("; "):]
-	}
-	return hazard, ""
+	problem, fix, _ = strings.CutLast(hazard, "; ")
+	return problem, fix
 }
 
 // sameProblem returns a function that reports whether another warning describes the same problem as hazard. A warning

@@ -60,7 +60,7 @@ func inWorld(t *testing.T, names string, test func(*world)) {
 				w.stopAgent(name)
 			}
 		}()
-		for _, name := range strings.Split(names, "") {
+		for name := range strings.SplitSeq(names, "") {
 			w.add(name, 1)
 			w.startAgent(name)
 			time.Sleep(time.Second)
@@ -86,7 +86,7 @@ func (w *world) add(name string, site int) {
 
 func (w *world) move(names string, site int) {
 	w.do(func() {
-		for _, name := range strings.Split(names, "") {
+		for name := range strings.SplitSeq(names, "") {
 			w.hosts[name].site = site
 		}
 	})
@@ -263,7 +263,7 @@ func (w *world) expect(after time.Duration, want string) {
 func (w *world) unchanged(names string) {
 	w.t.Helper()
 	w.do(func() {
-		for _, name := range strings.Split(names, "") {
+		for name := range strings.SplitSeq(names, "") {
 			if n := w.changes[name]; n > 0 {
 				w.t.Errorf("%s has changed its LAN %d times", name, n)
 			}
@@ -429,7 +429,7 @@ func TestLANSwitchBeginsToDrop(t *testing.T) {
 
 func (w *world) filter(names string, on bool) {
 	w.do(func() {
-		for _, name := range strings.Split(names, "") {
+		for name := range strings.SplitSeq(names, "") {
 			w.hosts[name].filtered = on
 		}
 	})

@@ -34,10 +34,7 @@ var domainSuffix = "." + strings.TrimSuffix(zone.Domain, ".")
 
 // bareName extracts NAME from NAME.NETWORK.stellar.internal. NAME may contain dots.
 func bareName(full string) string {
-	name := strings.TrimSuffix(full, domainSuffix)
-	if i := strings.LastIndexByte(name, '.'); i >= 0 {
-		return name[:i]
-	}
+	name, _, _ := strings.CutLast(strings.TrimSuffix(full, domainSuffix), ".")
 	return name
 }
 

@@ -118,10 +118,9 @@ func (r request) targetRuns() (runs bool) {
 
 // splitNetwork separates a target of the form NAME.NETWORK. given is the value of --network.
 func splitNetwork(s *ipam.State, target, given string) (name, network string) {
-	if dot := strings.LastIndexByte(target, '.'); dot > 0 {
-		if _, exists := s.Network(target[dot+1:]); exists {
-			return target[:dot], cmp.Or(given, target[dot+1:])
-		}
+	name, suffix, found := strings.CutLast(target, ".")
+	if _, exists := s.Network(suffix); found && name != "" && exists {
+		return name, cmp.Or(given, suffix)
 	}
 	return target, given
 }

@@ -119,8 +119,7 @@ func (p process) readFile(name string) (text []byte, info fs.FileInfo, err error
 
 // explainEscape returns errAbsoluteLink if os.Root has refused a path. That refusal is its only error without an errno.
 func explainEscape(err error) error {
-	var errno syscall.Errno
-	if errors.As(err, &errno) {
+	if _, ok := errors.AsType[syscall.Errno](err); ok {
 		return err
 	}
 	return errAbsoluteLink

@@ -80,7 +80,7 @@ func (m *module) tested(patterns []string) ([]*pkg, error) {
 		return nil, err
 	}
 	var packages []*pkg
-	for _, path := range strings.Fields(string(list)) {
+	for path := range strings.FieldsSeq(string(list)) {
 		p := m.packages[path]
 		if p == nil {
 			return nil, fmt.Errorf("package %s is not in module %s", path, m.path)

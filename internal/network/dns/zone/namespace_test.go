@@ -51,7 +51,7 @@ func TestOwnNamespaceFirst(t *testing.T) {
 	wantResolved(t, z, prodApp, dns.TypeSRV, map[string]string{"_5432._tcp.db.": "172-20-0-4.edge." + Domain + ":5432"})
 	wantResolved(t, z, stagingApp, dns.TypeA, map[string]string{"db": stagingDB, "cache": "172.20.0.7"})
 	const mixedEngines = "172.20.0.10 172.20.0.12 172.20.0.8 172.20.0.9"
-	for _, client := range strings.Fields(mixedEngines) {
+	for client := range strings.FieldsSeq(mixedEngines) {
 		wantResolved(t, z, client, dns.TypeA, map[string]string{"cache": mixedEngines, "db": prodDB + " " + stagingDB})
 	}
 	wantAddrs(t, z, "172.16.0.1", "db.edge."+Domain, prodDB+" "+stagingDB) // The host is in no namespace.
