@@ -164,7 +164,7 @@ func (b *dockerBed) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan strin
 	}
 	// Always kill the command too. Otherwise compose could start containers that the agent has wrongly left stopped.
 	_ = cmd.Process.Kill() // Kill fails harmlessly if the command has already exited.
-	<-ended
+	b.t.Logf("the interrupted command ended with: %v", <-ended)
 	close(release)
 	return true
 }

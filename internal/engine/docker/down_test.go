@@ -52,7 +52,11 @@ func serveShop(t *testing.T, a server.Backend, state *apitest.Backend) string {
 	}
 	done := make(chan error)
 	go func() { done <- server.New(a, nil).Run(t.Context(), l) }()
-	t.Cleanup(func() { <-done })
+	t.Cleanup(func() {
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 	return "unix://" + path
 }
 

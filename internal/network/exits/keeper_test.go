@@ -172,7 +172,12 @@ func TestRunRepairsAndFollowsBridges(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- k.Run(ctx) }()
-	defer func() { cancel(); <-done }()
+	defer func() {
+		cancel()
+		if err := <-done; !errors.Is(err, context.Canceled) {
+			t.Errorf("Run returned %v, want the error of its context", err)
+		}
+	}()
 	if err := k.Await(ctx, uint64(c.entries())); err != nil {
 		t.Fatal(err)
 	}
