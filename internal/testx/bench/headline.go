@@ -41,9 +41,9 @@ var headlineRows = []headlineRow{
 	{figure: figure{label: "speed of traffic outside Stellar's networks, where the CPU is the limit"},
 		ratios: slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()), against: "a host without Stellar"},
 	{figure: figure{label: "idle CPU with 50 Docker containers, of one core", source: idleDocker,
-		beside: []baseline{{"on top of dockerd and containerd", idleDocker + dockerDaemons}}}},
+		beside: []baseline{{"dockerd and containerd themselves", idleDocker + dockerDaemons}}}},
 	{figure: figure{label: "memory of agent and DNS server with those containers", source: idleDockerMemory,
-		beside: []baseline{{"on top of dockerd and containerd", idleDockerMemory + dockerDaemons}}}},
+		beside: []baseline{{"dockerd and containerd themselves", idleDockerMemory + dockerDaemons}}}},
 }
 
 // headlineSources returns the names of all rows that the README's table shows.

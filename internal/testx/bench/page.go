@@ -168,12 +168,12 @@ var detailTables = []table{
 		{label: "the same in a named network, with ten times the networks, grants and ports", source: smallPackets + twoNodes + named + ", tenfold"},
 	}},
 	{"One container", []figure{
-		{label: "its address and its interface, as function calls", source: "Attach: own part + lease, mode bridge",
+		{label: "time to create its address and its interface, as function calls", source: "Attach: own part + lease, mode bridge",
 			beside: []baseline{{"CNI's bridge and host-local, as programs", "Attach: CNI bridge + host-local v1.9.1, ADD (exec), mode bridge"}}},
-		{label: "`ctr run --rm … true` on a single node with containerd 1.6", source: heldRun,
+		{label: "`ctr run --rm … true` with the label, on a single node with containerd 1.6", source: heldRun,
 			beside: []baseline{{"without the hold", heldRun + ": without the hold"}}},
-		{label: "the same with `stellar-runc`", source: runcRun, beside: []baseline{{"runc", runcRun + ": by runc"}}},
-		{label: "CPU time of the agent for a labelled container's life, in a burst of ctr", source: ctrBurst + ": CPU of the agent for a labelled container",
+		{label: "`ctr run` with `stellar-runc` in place of the hold", source: runcRun, beside: []baseline{{"runc", runcRun + ": by runc"}}},
+		{label: "CPU time of the agent for a labelled container's life, with 16 `ctr run` at once", source: ctrBurst + ": CPU of the agent for a labelled container",
 			beside: []baseline{{"an unlabelled container", ctrBurst + ": CPU of the agent for an unlabelled container"}}},
 	}},
 	{"Idle nodes with containerd", []figure{
