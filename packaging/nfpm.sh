@@ -2,7 +2,7 @@
 # Prints the path of the pinned nfpm, and builds it the first time. NFPM names another one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-version=v2.49.2
+version=v2.49.1
 dir=$PWD/.cache/nfpm-$version
 
 if [ -z "${NFPM:-}" ] && [ ! -x "$dir/nfpm" ]; then
