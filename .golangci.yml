@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [ grpcnotrace, release, kernels]
+  build-tags: [grpcnotrace, release, kernels]
   tests: true
 
 linters:

@@ -4,14 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/ipam"
 )
 
@@ -44,9 +42,7 @@ func withReasonFirst(err error) error {
 	if !ok {
 		return err
 	}
-	value := invalid.GetValue()
 	reason := strings.TrimPrefix(invalid.Unwrap().Error(), ipam.ErrInvalid.Error()+": ")
-	reason = strings.ReplaceAll(reason, strconv.Quote(value), input.Quote(value)) // The standard parsers repeat the value.
 	return fmt.Errorf("invalid --%s: %s", invalid.GetFlag().Name, reason)
 }
 
