@@ -85,7 +85,7 @@ func TestPageKeepsPlace(t *testing.T) {
 		}},
 		{"odd text and an open row", "endpoints?node=node-0001", func(p *chrome.Page) {
 			enter(p, ".tools input", odd)
-			p.Until(timeout, "the search is answered", has(".count", "1 of 300"))
+			p.Until(timeout, "the search is answered", `document.querySelector(".count").innerText.startsWith("1 of 300")`)
 			click(p, "tbody .open")
 		}, []string{valueIs(".tools input", odd), has(".only", "node: node-0001"), has("tr.details", odd)}},
 		{"two tables", "networks", func(p *chrome.Page) {
