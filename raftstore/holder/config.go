@@ -53,8 +53,11 @@ type Config struct {
 	OnSync func(took time.Duration, err error)
 
 	// OnCool is called when an address begins to cool, and at Adopt for each address that the journal has as released.
-	// It must not block or call the holder. OnBind is called before Bind returns an address, and may block. Together
-	// they let the kernel forget an address before its next use, even across a crash. Either may be nil.
+	// The cool-down restarts when a command about the address is resolved, so one release can cause several calls.
+	// OnCool must not block or call the holder.
+	//
+	// OnBind is called before Bind returns an address, and may block. Together the two hooks let the kernel forget an
+	// address before its next use, even across a crash. Either may be nil.
 	OnCool, OnBind func(netip.Addr)
 
 	FS    journal.FS // of the journal; nil: the real one

@@ -11,6 +11,9 @@ import (
 )
 
 // TestHooksSurviveCrash checks that a released address is reported again after a crash, before it can be bound.
+//
+// A round that replicates the release restarts the cool-down and calls OnCool once more. Run's first round is due at
+// once, so the test lets that round end before the release, and starts no Run after the crash.
 func TestHooksSurviveCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, newFakeStore(t, 24))
@@ -18,11 +21,22 @@ func TestHooksSurviveCrash(t *testing.T) {
 		n.onCool = func(a netip.Addr) { calls = append(calls, "cool "+a.String()) }
 		n.onBind = func(a netip.Addr) { calls = append(calls, "bind "+a.String()) }
 		n.restart()
+		synctest.Wait()
 
 		a := n.mustBind("first", "").Addr.String()
 		n.mustRelease("first")
 		n.kill()
-		n.restart()
+
+		n.disk = &diskFS{}
+		var err error
+		n.Holder, err = Open(n.config())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		if err := n.Adopt(t.Context(), nil); err != nil {
+			t.Fatal(err)
+		}
 		n.mustBind("second", a)
 		if diff := cmp.Diff([]string{"bind " + a, "cool " + a, "cool " + a, "bind " + a}, calls); diff != "" {
 			t.Errorf("calls (-want +got):\n%s", diff)
