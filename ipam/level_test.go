@@ -15,7 +15,7 @@ import (
 )
 
 // releasedLevel is the level of the latest release.
-const releasedLevel = 8
+const releasedLevel = 9
 
 // releasedNames returns the commands, fields and enum values of the releases, with the level
 // whose file in testdata lists them. These files are never changed.

@@ -308,6 +308,9 @@ func TestReleasedJournal(t *testing.T) {
 			"172.16.4.2": "blue-site", "172.16.4.3": "green-site", "172.16.4.4": "storage-files", "172.16.4.5": "archive-files", "172.16.4.6": "old-wiki",
 			"172.16.4.8": "report", "172.16.4.9": "api-1", "172.16.4.10": "nas",
 		}},
+		{"17c3baa8/b", journal.Header{Node: "8c45b8e6dd779076c6882089abe09114", Cluster: "861265be77159c80ea613ff43214fb01"}, map[string]string{
+			"172.16.4.2": "mq", "172.16.4.4": "report", "172.16.4.5": "nas", "172.16.4.6": "db", "172.16.4.7": "api-2",
+		}},
 	} {
 		path := filepath.Join(t.TempDir(), "journal")
 		if err := os.WriteFile(path, readReleased(t, tc.version, "journal"), 0o600); err != nil {
@@ -342,7 +345,7 @@ func TestReleasedBackup(t *testing.T) {
 		{"6624efa2", "a013324c519fa60a0567d80ca1d748f9", 21}, {"690196b6", "1d2d92b40088470b0b366d740a25e98a", 24},
 		{"d321ce5a", "cb6ba321c0bbccf411b465d313189d46", 19}, {"2efd1585", "ce291fde84ce2f12e52a74adcc3c1710", 22},
 		{"a5a7b7d8", "c4868093fa73749368616c589b6bfb2d", 32}, {"02bc79ec", "55fac1c4189bfdb5fe20814ab1c6ccc7", 20},
-		{"28fd888c", "e68186c32582f4fa125630f58d819130", 64},
+		{"28fd888c", "e68186c32582f4fa125630f58d819130", 64}, {"17c3baa8", "861265be77159c80ea613ff43214fb01", 27},
 	} {
 		data := readReleased(t, tc.version, fmt.Sprintf("raft/backups/before-restore-%020d.snapshot", tc.index))
 		info, err := SnapshotInspect(bytes.NewReader(data))

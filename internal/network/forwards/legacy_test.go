@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestReleasedPortPins checks that each port in the files of 02bc79ec and 28fd888c keeps its target after an upgrade, on
+// TestReleasedPortPins checks that each port in the files of 02bc79ec and later keeps its target after an upgrade, on
 // the listener and on the targets' node.
 func TestReleasedPortPins(t *testing.T) {
 	t.Parallel()
@@ -32,6 +32,12 @@ func TestReleasedPortPins(t *testing.T) {
 		8006: {}, // It has never had a target.
 		8007: service("blue", "site"),
 	}
+	level9 := map[uint16]ipam.PortPin{
+		5001: level8[5001],
+		8000: {Pin: ipam.PortTarget{Node: "b", Name: "report", Namespace: "batch"}},
+		8001: {Pin: ipam.PortTarget{Node: "b", Name: "api-2", Service: "api", ByLabel: true, Namespace: ipam.DefaultNamespace}},
+		8002: {Pin: ipam.PortTarget{Node: "b", Name: "pg1", Namespace: ipam.DefaultNamespace}, Masquerade: true},
+	}
 	for _, tt := range []struct {
 		dir  string
 		node ipam.NodeID
@@ -41,6 +47,8 @@ func TestReleasedPortPins(t *testing.T) {
 		{"02bc79ec/b", "a3dd3a5900e417747c427ffeb459c61f", level7},
 		{"28fd888c", "077bb6a5e161d511e4c0ee90833ccdcf", level8},
 		{"28fd888c/b", "5b5f52be32bd54ac6a6238086f8c2832", level8},
+		{"17c3baa8", "b34b26e9fdc3ff50dae46585c2167efa", level9},
+		{"17c3baa8/b", "8c45b8e6dd779076c6882089abe09114", level9},
 	} {
 		k := New(tt.node, filepath.Join("../../../testdata/raft", tt.dir, File), "another boot", slog.New(slog.DiscardHandler))
 		got := map[uint16]ipam.PortPin{}
