@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/ipam"
 )
 
 // underLoad starts containers on every node, one after the other, until stop is called,
@@ -60,9 +61,8 @@ type release struct {
 	level  int // its ipam.Level
 }
 
-// lastRelease is the commit that counts as released (CONTRIBUTING.md, "Compatibility"). Agents of earlier commits must
-// not run beside the program under test.
-var lastRelease = release{"28fd888c", 8}
+// lastRelease is the commit that counts as released (CONTRIBUTING.md, "Compatibility").
+var lastRelease = release{"17c3baa8", 9}
 
 // releaseTags are the build tags with which the Makefile of the earlier commits built them.
 const releaseTags = "hashicorpmetrics,grpcnotrace"
@@ -212,16 +212,20 @@ const nextVersion = "v9.9.9-next"
 
 // TestClusterRollingUpgrade: one node after the other is upgraded from the latest release while
 // containers are made on all of them. No packet, address or lease is lost. What the release
-// stored stays, and what it does not know is refused until the last node is upgraded.
+// stored stays.
 func TestClusterRollingUpgrade(t *testing.T) {
 	t.Parallel()
+	testRollingUpgrade(t, lastRelease)
+}
+
+func testRollingUpgrade(t *testing.T, from release) {
 	need.Root(t)
 	need.Programs(t, "go")
 	next := filepath.Join(t.TempDir(), "stellar-next")
 	if err := buildAgent(next, "-ldflags", "-X main.version="+nextVersion); err != nil {
 		t.Fatal(err)
 	}
-	nodes := startClusterOf(t, 3, nodeOptions{build: lastRelease.build(t), awaitsElections: true})
+	nodes := startClusterOf(t, 3, nodeOptions{build: from.build(t), awaitsElections: true})
 	awaitVoters(t, nodes)
 	var eps []endpoint
 	for _, n := range nodes {
@@ -233,7 +237,7 @@ func TestClusterRollingUpgrade(t *testing.T) {
 	checkPlacement := usePlacementAndPort(t, nodes)
 	checkDiscovery := useDiscovery(t, nodes)
 	checkAllowLists := useAllowListsAndOverride(t, nodes)
-	checkPins := forwardToNamesakes(t, nodes)
+	checkPins := forwardToNamesakes(t, nodes, from)
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
 		nodes[1].pinging(eps[1].Container, eps[2].Address),
@@ -253,14 +257,14 @@ func TestClusterRollingUpgrade(t *testing.T) {
 		awaitVoters(t, nodes)
 		n.eventually("node ls shows the upgrade of "+n.name, func() error {
 			out, err := nodes[0].run("node", "ls", "--linearizable")
-			if err == nil && (strings.Count(out, nextVersion) != i+1 || strings.Count(out, lastRelease.commit) != len(nodes)-i-1) {
+			if err == nil && (strings.Count(out, nextVersion) != i+1 || strings.Count(out, from.commit) != len(nodes)-i-1) {
 				err = fmt.Errorf("output:\n%s", out)
 			}
 			return err
 		})
 		checkPlacement()
-		if i+1 < len(nodes) {
-			wantPinRefused(n, nodes[i+1], nodes[0], nodes[1])
+		if i+1 < len(nodes) && from.level < ipam.PortTargetLevel {
+			wantPinRefused(from, n, nodes[i+1], nodes[0], nodes[1])
 		}
 		checkDiscovery()
 		checkAllowLists()

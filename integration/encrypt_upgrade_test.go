@@ -18,7 +18,7 @@ func TestUpgradeEncryptsPublicLink(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	lan := testx.NewLAN(t, 2)
-	old := nodeOptions{build: lastRelease.build(t), awaitsElections: true, sharedSwitch: true}
+	old := nodeOptions{build: oldestRelease.build(t), awaitsElections: true, sharedSwitch: true}
 	a, b := newSiteNode(t, lan, 0, old), newSiteNode(t, lan, 1, old)
 	b.host.Run(t, "nft", "add table inet fw; add chain inet fw in { type filter hook input priority 0; }; add rule inet fw in udp dport 9640 drop")
 	form([]*node{a, b})

@@ -16,11 +16,11 @@ import (
 )
 
 // TestFullVoterDoesNotCount: while a voter's disk is full, no command on any node counts on that voter. The voter runs
-// this version or the latest release.
+// this version or oldestRelease.
 func TestFullVoterDoesNotCount(t *testing.T) {
 	t.Parallel()
 	t.Run("current", func(t *testing.T) { testFullVoter(t, "") })
-	t.Run("released", func(t *testing.T) { testFullVoter(t, release{"28fd888c", 8}.build(t)) })
+	t.Run("released", func(t *testing.T) { testFullVoter(t, oldestRelease.build(t)) })
 }
 
 func testFullVoter(t *testing.T, votersBuild string) {

@@ -50,13 +50,13 @@ func (n *node) staysSilent(d time.Duration) error {
 	return nil
 }
 
-// TestIdlePortsSendNothing upgrades a listener and a machine behind a NAT in both orders. The last release's listener
+// TestIdlePortsSendNothing upgrades a listener and a machine behind a NAT in both orders. The old listener
 // polls its targets' nodes. The upgraded listener must stay silent for more than two audits, and at each stage the ports
 // must follow their target.
 func TestIdlePortsSendNothing(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
-	old := nodeOptions{build: lastRelease.build(t)}
+	old := nodeOptions{build: oldestRelease.build(t)}
 	for name, listenerFirst := range map[string]bool{"listener first": true, "target first": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -76,7 +76,7 @@ func TestIdlePortsSendNothing(t *testing.T) {
 				client.gets("udp", "192.0.2.1:8001", to+" 7001")
 			}
 			before := server.portRequests()
-			server.eventually("the metric counts the polls of the last release", func() error {
+			server.eventually("the metric counts the polls of the old listener", func() error {
 				if server.portRequests() == before {
 					return errors.New("it has not grown")
 				}

@@ -154,16 +154,14 @@ func (c *scenarioCluster) form() {
 	w, first := c.world, c.nodes[0]
 	managed := w.Bridges && !w.ConnectsBridges
 	allowFrom := func(n scenario.Network) []string {
-		if !w.Old && n.AllowFrom == "none" { // That is the default.
+		if n.AllowFrom == "none" { // That is the default.
 			return nil
 		}
 		return []string{"--allow-from", n.AllowFrom}
 	}
 	first.cli(append([]string{"cluster", "init", "--yes"}, allowFrom(w.Networks[0])...)...)
 	first.awaitReady()
-	if !w.Old {
-		c.trustSwitches()
-	}
+	first.cli("cluster", "set", "encrypt=remote") // The model counts the switches of publicPrefixes as the sites' own.
 	early := w.Backup != nil && !w.Backup.Equal(w.Settings)
 	if early {
 		c.backupFile, c.inBackup = first.backup(), []int{0}

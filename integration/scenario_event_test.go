@@ -327,14 +327,4 @@ func (c *scenarioCluster) upgrade(first int) {
 			m.awaitReady()
 		}
 	}
-	c.trustSwitches()
-}
-
-// trustSwitches allows plain paths on the switches of publicPrefixes, which the model counts as the sites' own.
-func (c *scenarioCluster) trustSwitches() {
-	first := c.nodes[0]
-	first.eventually("the cluster has encrypt=remote", func() error { // An upgraded node publishes its version after its start.
-		_, err := first.run("cluster", "set", "encrypt=remote")
-		return err
-	})
 }

@@ -43,10 +43,6 @@ func TestSitesRollingUpgrade(t *testing.T) {
 			})
 		}
 	}
-	h.server.eventually("the cluster knows that all nodes are upgraded", func() error {
-		_, err := h.server.run("cluster", "set", "encrypt=remote")
-		return err
-	})
 	h.awaitPaths()
 	for what, f := range lost {
 		wantNoLoss(t, what, f)

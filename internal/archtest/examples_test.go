@@ -16,7 +16,7 @@ import (
 // against today's packages.
 func TestReleasedExamplesCompile(t *testing.T) {
 	t.Parallel()
-	const release = "28fd888c"
+	const release = "17c3baa8"
 	top, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
