@@ -84,8 +84,7 @@ func (n *node) findsStalled(other *node) bool {
 	return slices.ContainsFunc(n.raftPeers(), func(p listedPeer) bool { return p.Node == other.name && p.State == api.RaftStalled })
 }
 
-// growLogUntilStalled adds DNS records until a node with a full disk has used up its write-ahead log and the free pages
-// of its log file.
+// growLogUntilStalled adds DNS records until a node with a full disk has used up the free pages of its log file.
 func (n *node) growLogUntilStalled(full *node) {
 	n.t.Helper()
 	for record := range 1000 {

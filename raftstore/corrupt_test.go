@@ -81,25 +81,6 @@ func testFaultLostTail(t *testing.T) {
 	}
 }
 
-// forgetLast spoils the newer of a log file's two meta pages.
-func forgetLast(t *testing.T, path string) {
-	t.Helper()
-	file, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m0, _ := readMeta(file)
-	m1, _ := readMeta(file[m0.pageSize:])
-	newer := 0
-	if m1.tx > m0.tx {
-		newer = int(m0.pageSize)
-	}
-	file[newer+boltHead+20] ^= 1
-	if err := os.WriteFile(path, file, 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // TestFaultEveryField: whatever part of an entry or of a value changes, it is noticed.
 func TestFaultEveryField(t *testing.T) { simulate(t, testFaultEveryField) }
 

@@ -413,3 +413,22 @@ func testSweep(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// forgetLast spoils the newer of a log file's two meta pages.
+func forgetLast(t *testing.T, path string) {
+	t.Helper()
+	file, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m0, _ := readMeta(file)
+	m1, _ := readMeta(file[m0.pageSize:])
+	newer := 0
+	if m1.tx > m0.tx {
+		newer = int(m0.pageSize)
+	}
+	file[newer+boltHead+20] ^= 1
+	if err := os.WriteFile(path, file, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}

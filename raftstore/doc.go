@@ -35,7 +35,7 @@
 //
 //	store.json   format and node, written once
 //	raft.db      log, term and vote (bbolt; its lock keeps a second process out)
-//	raft.wal     the log's latest entries, until they are moved to raft.db
+//	mark         the last index and the terms that raft.db has reached
 //	snapshots/   the two latest snapshots
 //	backups/     what SnapshotRestore has saved before it restored
 //

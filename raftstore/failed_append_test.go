@@ -103,8 +103,7 @@ func (b *bed) failTruncation(t *testing.T, fillDisk func(*member1) (repair func(
 	waitIn(t, time.Minute, func() bool { return b.leader() != nil && b.leader() != third })
 	leader := b.leader()
 	subnet := b.subnet(leader.Store, leader.id)
-	for round := range 40 { // more than fits into the write-ahead log and the free pages of bbolt
-		i := round % 10
+	for i := range 10 { // more than fits into the free pages of a log file
 		var env ipam.Envelope
 		for j := range 80 {
 			env.Commands = append(env.Commands, bind(subnet, 2+80*i+j, fmt.Sprintf("%064d", 80*i+j)))

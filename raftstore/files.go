@@ -83,7 +83,7 @@ func openBolt(cfg Config, dir string, create bool) (*sumStore, error) {
 	case err != nil:
 		return nil, err
 	}
-	return &sumStore{open: open, bolt: bolt, wal: wal{path: filepath.Join(dir, walFile)}, log: cfg.Logger}, nil
+	return &sumStore{open: open, bolt: bolt, log: cfg.Logger}, nil
 }
 
 func newBolt(cfg Config, path string) (*raftboltdb.BoltStore, error) {
@@ -98,7 +98,7 @@ func newBolt(cfg Config, path string) (*raftboltdb.BoltStore, error) {
 	})
 }
 
-// openOld checks the files of a store that was there.
+// openOld checks the files of a store that was there, and migrates its write-ahead log. A corrupt store keeps that file.
 func openOld(cfg Config, f files, dir string) error {
 	id, err := readIdentity(dir)
 	if err != nil {
@@ -107,11 +107,7 @@ func openOld(cfg Config, f files, dir string) error {
 	if f.bolt.mark, err = openMark(dir); err != nil {
 		return err
 	}
-	boltLast, err := f.bolt.bolt.LastIndex()
-	if err != nil {
-		return err
-	}
-	if err := f.bolt.wal.load(boltLast); err != nil {
+	if err := f.bolt.importWAL(dir); err != nil {
 		return err
 	}
 	if !cfg.Verified {
@@ -119,7 +115,10 @@ func openOld(cfg Config, f files, dir string) error {
 			return err
 		}
 	}
-	return f.bolt.verifyMark()
+	if err := f.bolt.verifyMark(); err != nil {
+		return err
+	}
+	return removeWAL(dir)
 }
 
 // verifyFiles checks that snapshots and log are whole, and that they connect. The log

@@ -16,7 +16,6 @@ import (
 const (
 	identityFile = "store.json"
 	logFile      = "raft.db"
-	walFile      = "raft.wal"
 	snapshotDir  = "snapshots" // the library's name
 	backupDir    = "backups"   // what SnapshotRestore saves
 	format       = 2           // 1, without checksums and mark, is no longer read

@@ -165,7 +165,7 @@ func (s *sumStore) stable(key string) (uint64, error) {
 }
 
 // verifyMark compares the mark with what there is: the log must not be shorter, the
-// terms must not be lower.
+// terms must not be lower. It then raises the mark, which a crash may have left behind.
 func (s *sumStore) verifyMark() error {
 	last, err := s.LastIndex()
 	if err != nil {
@@ -187,5 +187,5 @@ func (s *sumStore) verifyMark() error {
 		return fmt.Errorf("%w: the log ends at index %d, term %d, vote term %d, but had reached %d, %d, %d",
 			ErrCorrupt, last, term, vote, m.last, m.term, m.vote)
 	}
-	return nil
+	return s.mark.change(func(m *marked) { m.last, m.term, m.vote = last, term, vote })
 }

@@ -23,7 +23,13 @@ const released = "../testdata/raft"
 // a tick could change the state before the test has read it.
 func runReleased(t *testing.T, version string) *running {
 	t.Helper()
-	dir := filepath.Join(t.TempDir(), "raft")
+	return mustRun(t, copyReleased(t, version, t.TempDir()))
+}
+
+// copyReleased copies a version's store into the directory parent.
+func copyReleased(t *testing.T, version, parent string) Config {
+	t.Helper()
+	dir := filepath.Join(parent, "raft")
 	if err := os.CopyFS(dir, os.DirFS(filepath.Join(released, version, "raft"))); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +37,7 @@ func runReleased(t *testing.T, version string) *running {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return mustRun(t, Config{Dir: dir, NodeID: id.Node})
+	return Config{Dir: dir, NodeID: id.Node}
 }
 
 func readReleased(t *testing.T, version, name string) []byte {

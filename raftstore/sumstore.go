@@ -28,16 +28,11 @@ import (
 //     that hangs (see hung).
 //   - After a write that failed, bbolt's own notes of which pages are free may be wrong,
 //     and a later write panics: the file is opened anew before anything else is done to it.
-//   - Each commit of bbolt waits for two fsyncs: new entries go to a write-ahead log, which
-//     needs one. See wal.
 type sumStore struct {
 	open func() (*raftboltdb.BoltStore, error)
 
 	using sync.RWMutex // held for writing while bolt is replaced
 	bolt  *raftboltdb.BoltStore
-
-	changing sync.Mutex // serializes the changes of the log; taken after using
-	wal      wal
 
 	mark *mark
 	log  *slog.Logger
@@ -62,14 +57,9 @@ const (
 	keyLastVoteCand = "LastVoteCand"
 )
 
-// Close closes the files. If entries were appended, it first moves them to bbolt. No write may be under way.
+// Close closes the files. It waits for nothing.
 func (s *sumStore) Close() error {
-	if s.wal.end > len(s.wal.salt) {
-		if err := s.checkpoint(); err != nil {
-			s.log.Debug("the last entries stay in the write-ahead log", "error", err)
-		}
-	}
-	err := errors.Join(s.wal.close(), s.bolt.Close())
+	err := s.bolt.Close()
 	if s.mark != nil {
 		err = errors.Join(err, s.mark.close())
 	}
@@ -87,19 +77,16 @@ func (s *sumStore) FirstIndex() (uint64, error) {
 func (s *sumStore) LastIndex() (uint64, error) {
 	s.using.RLock()
 	defer s.using.RUnlock()
-	return s.lastIndex()
+	return s.bolt.LastIndex()
 }
 
 // GetLog implements raft.LogStore. It returns ErrCorrupt for an entry that is not the
 // one that was stored at index.
 func (s *sumStore) GetLog(index uint64, l *raft.Log) error {
 	var got raft.Log
-	var err error
-	if !s.wal.entry(index, &got) {
-		s.using.RLock()
-		err = s.bolt.GetLog(index, &got)
-		s.using.RUnlock()
-	}
+	s.using.RLock()
+	err := s.bolt.GetLog(index, &got)
+	s.using.RUnlock()
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return err
@@ -136,9 +123,7 @@ func (s *sumStore) StoreLogs(logs []*raft.Log) error {
 		list[i] = &summed[i]
 	}
 	return s.write(func() error {
-		s.changing.Lock()
-		defer s.changing.Unlock()
-		if err := s.appendEntries(list); err != nil {
+		if err := s.bolt.StoreLogs(list); err != nil {
 			return err
 		}
 		s.written.add(logs)
@@ -149,18 +134,6 @@ func (s *sumStore) StoreLogs(logs []*raft.Log) error {
 // DeleteRange implements raft.LogStore.
 func (s *sumStore) DeleteRange(low, high uint64) error {
 	return s.write(func() error {
-		s.changing.Lock()
-		defer s.changing.Unlock()
-		boltLast, err := s.bolt.LastIndex()
-		if err != nil {
-			return err
-		}
-		if high >= boltLast {
-			// After a crash, frames of the write-ahead log would bring deleted entries back, or follow a gap.
-			if err := s.checkpoint(); err != nil {
-				return err
-			}
-		}
 		first, err := s.bolt.FirstIndex()
 		if err != nil {
 			return err

@@ -27,7 +27,6 @@ func (s *sumStore) reopen() {
 	defer s.setReopening(false)
 	s.using.Lock()
 	defer s.using.Unlock()
-	s.wal.suspend() // The next append must show whether bbolt can be written again.
 	if err := s.bolt.Close(); err != nil {
 		s.log.Warn("raft log cannot be closed after a failed write", "error", err)
 	}

@@ -1,225 +1,170 @@
 package raftstore
 
 import (
-	"crypto/rand"
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
+	"hash/crc32"
 	"io/fs"
 	"os"
-	"slices"
-	"sync"
+	"path/filepath"
 	"time"
 
-	metrics "github.com/hashicorp/go-metrics"
 	"github.com/hashicorp/raft"
-	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// walSize is the size of the write-ahead log. The file has room for about a thousand single leases, which bbolt takes
-// over in a few milliseconds.
-const walSize = 256 << 10
-
-// wal is the write-ahead log, which holds the entries that follow the last one in bbolt.
+// A store of level 9 may have a write-ahead log, which holds the entries that follow the last one in bbolt. Opening the
+// store moves those entries to bbolt, and deletes the file. Numbers are big-endian, and checksums are CRC-32C.
 //
-// A commit of bbolt writes several pages and waits for two fsyncs. hashicorp/raft replicates an entry only after the
-// leader has stored it, so a proposal would wait for four fsyncs in a row. An append to the write-ahead log is one write
-// and one fsync. The file has a fixed size, so that fsync need not write an inode or the file system's journal.
+//	file    salt (8) frame…
+//	frame   length of the entries (4) checksum of salt, offset and length (4) checksum of salt, offset and entries (4) entry…
+//	entry   index (8) term (8) seconds (8) and nanoseconds (4) of AppendedAt, type (1)
+//	        length of the data (4) length of the extensions (4) data extensions
 //
-// sumStore moves the entries to bbolt in a checkpoint, and then resets the file. walframe.go describes the format.
+// The file was created with walSize zeros. A frame holds one append, and was written after the fsync of the frame before
+// it, so only the last frame can be torn. The writer emptied the file with a new random salt, which invalidates the
+// checksums of all frames.
 //
-// The methods entry and lastIndex are safe for concurrent use. The caller serializes all others.
-type wal struct {
-	path string
-	file *os.File // nil if the store has no write-ahead log yet
-	salt walSalt
-	// end is the offset of the next frame. It is 0 after the file was opened and after a failed write, when the disk's
-	// content is uncertain. The file then takes no frame until it is reset.
-	end int
+// A changed salt looks like an emptied file, and damage to the last frame looks like a torn write. Only the mark detects
+// those losses.
+const (
+	walFile      = "raft.wal"
+	walSize      = 256 << 10
+	walFrameHead = 4 + 4 + 4
+	walEntryHead = 8 + 8 + 8 + 4 + 1 + 4 + 4
+)
 
-	mu      sync.Mutex  // guards changes of entries, and concurrent reads
-	entries []*raft.Log // the entries that bbolt lacks, with consecutive indexes
-}
-
-// load reads the file's entries that follow boltLast, the last index in bbolt. A missing file has no entries.
-// load returns ErrCorrupt if the file is damaged before its last frame, or if its entries do not connect to bbolt's.
-func (w *wal) load(boltLast uint64) (err error) {
-	w.file, err = os.OpenFile(w.path, os.O_RDWR, 0)
+// importWAL copies the entries of the write-ahead log in dir to bbolt, in one transaction. It is idempotent until the log
+// changes, so call removeWAL before that. It returns ErrCorrupt if the file is damaged, or does not connect to bbolt's log.
+func (s *sumStore) importWAL(dir string) error {
+	path := filepath.Join(dir, walFile)
+	file, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	data, err := io.ReadAll(w.file)
+	last, err := s.LastIndex()
 	if err != nil {
 		return err
 	}
-	batches, err := decodeWAL(data)
+	entries, err := walEntriesAfter(file, last)
 	if err != nil {
-		return fmt.Errorf("%s: %w: %w", w.path, ErrCorrupt, err)
+		return fmt.Errorf("%s: %w: %w", path, ErrCorrupt, err)
+	}
+	if len(entries) == 0 {
+		return nil
+	}
+	// The entries already carry their checksums.
+	if err := s.bolt.StoreLogs(entries); err != nil {
+		return fmt.Errorf("move the entries of %s to %s: %w", path, logFile, err)
+	}
+	return nil
+}
+
+// removeWAL durably deletes the write-ahead log, which would otherwise bring back entries that Raft deletes later. It
+// syncs dir also if the file is missing, because an earlier process may have died between the two steps.
+func removeWAL(dir string) error {
+	if err := os.Remove(filepath.Join(dir, walFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return atomicfile.SyncDir(dir)
+}
+
+// walEntriesAfter returns the file's entries that follow boltLast, the last index in bbolt.
+func walEntriesAfter(file []byte, boltLast uint64) (entries []*raft.Log, err error) {
+	batches, err := decodeWAL(file)
+	if err != nil {
+		return nil, err
 	}
 	for _, batch := range batches {
-		first, next := batch[0].Index, boltLast+uint64(len(w.entries))+1
+		first, next := batch[0].Index, boltLast+uint64(len(entries))+1
 		if first <= boltLast {
-			continue // A checkpoint has moved or replaced this batch, but has not reset the file.
+			continue // bbolt has this batch, or the entries that replaced it after a failed append.
 		}
 		if first != next {
-			return fmt.Errorf("%s: %w: found entry %d, expected entry %d", w.path, ErrCorrupt, first, next)
+			return nil, fmt.Errorf("found entry %d, expected entry %d", first, next)
 		}
-		w.entries = append(w.entries, batch...)
+		entries = append(entries, batch...)
 	}
-	if len(w.entries) == 0 {
-		return nil
-	}
-	// The last frame may be only in the page cache, but Raft will acknowledge its entries. The data is written again,
-	// because a failed fsync leaves its pages marked as clean.
-	return w.writeAt(data, 0)
+	return entries, nil
 }
 
-// append makes the entries durable. It returns false, and writes nothing, if the file must be reset first.
-func (w *wal) append(entries []*raft.Log) (stored bool, err error) {
-	offset := w.end
-	if offset == 0 || offset+frameSize(entries) > walSize {
-		return false, nil
-	}
-	// The metric for a write to the log has its name from raft-boltdb, and covers both files.
-	defer metrics.MeasureSince([]string{"raft", "boltdb", "storeLogs"}, time.Now())
-	frame := encodeFrame(w.salt, offset, entries)
-	if err := w.writeAt(frame, offset); err != nil {
-		w.suspend()
-		return false, err
-	}
-	w.end += len(frame)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.entries = append(w.entries, entries...)
-	return true, nil
+// walSalt distinguishes the frames of the write-ahead log from those before it was last emptied.
+type walSalt [8]byte
+
+// sum returns the checksum of a part of the frame at offset.
+func (s walSalt) sum(offset int, part []byte) uint32 {
+	place := binary.BigEndian.AppendUint64(s[:], uint64(offset))
+	return crc32.Update(crc32.Checksum(place, castagnoli), castagnoli, part)
 }
 
-// suspend makes the file refuse appends until the next reset.
-func (w *wal) suspend() { w.end = 0 }
-
-// reset durably empties the file, and creates it if it is missing. The caller has moved the entries to bbolt.
-func (w *wal) reset() (err error) {
-	w.suspend()
-	w.mu.Lock()
-	w.entries = nil
-	w.mu.Unlock()
-	if w.file == nil {
-		if err := atomicfile.Write(w.path, make([]byte, walSize), 0o600); err != nil {
-			return err
-		}
-		if w.file, err = os.OpenFile(w.path, os.O_RDWR, 0); err != nil {
-			return err
-		}
+// decodeWAL returns the entries of each frame. No batch is empty. decodeWAL ignores a torn last frame, but fails if a
+// valid frame follows an invalid one.
+func decodeWAL(file []byte) (batches [][]*raft.Log, err error) {
+	if len(file) != walSize {
+		return nil, fmt.Errorf("the file has %d bytes, expected %d", len(file), walSize)
 	}
-	_, _ = rand.Read(w.salt[:]) // never fails
-	if err := w.writeAt(w.salt[:], 0); err != nil {
-		return err
-	}
-	w.end = len(w.salt)
-	return nil
-}
-
-// writeAt writes to the file, and returns when the data is on the disk.
-func (w *wal) writeAt(data []byte, offset int) error {
-	if _, err := w.file.WriteAt(data, int64(offset)); err != nil {
-		return err
+	var salt walSalt
+	offset := copy(salt[:], file)
+	wasWritten := len(bytes.TrimRight(file, "\x00")) > 0
+	if wasWritten && salt == (walSalt{}) {
+		return nil, errors.New("the start of the file is zeroed")
 	}
 	for {
-		err := unix.Fdatasync(int(w.file.Fd()))
-		if !errors.Is(err, unix.EINTR) {
-			return os.NewSyscallError("fdatasync", err)
+		payload, valid := frameAt(file, salt, offset)
+		if !valid {
+			break
+		}
+		batch, valid := decodeEntries(payload)
+		if !valid {
+			return nil, fmt.Errorf("the frame at byte %d has a malformed entry", offset)
+		}
+		batches = append(batches, batch)
+		offset += walFrameHead + len(payload)
+	}
+	for later := offset + 1; later < len(file); later++ {
+		if _, valid := frameAt(file, salt, later); valid {
+			return nil, fmt.Errorf("the frame at byte %d is damaged", offset)
 		}
 	}
+	return batches, nil
 }
 
-// entry copies the entry at index to l, and reports whether the write-ahead log has that entry.
-func (w *wal) entry(index uint64, l *raft.Log) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(w.entries) == 0 || index < w.entries[0].Index || index > w.entries[len(w.entries)-1].Index {
-		return false
+// frameAt returns the encoded entries of the frame at offset, if there is a valid frame.
+func frameAt(file []byte, salt walSalt, offset int) (payload []byte, valid bool) {
+	if len(file)-offset < walFrameHead {
+		return nil, false
 	}
-	*l = *w.entries[index-w.entries[0].Index]
-	return true
-}
-
-// lastIndex returns the index of the last entry, or 0 if there is none.
-func (w *wal) lastIndex() uint64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(w.entries) == 0 {
-		return 0
+	be := binary.BigEndian
+	head, rest := file[offset:], file[offset+walFrameHead:]
+	length := be.Uint32(head)
+	if length == 0 || uint64(length) > uint64(len(rest)) || salt.sum(offset, head[:4]) != be.Uint32(head[4:]) {
+		return nil, false
 	}
-	return w.entries[len(w.entries)-1].Index
+	return rest[:length], salt.sum(offset, rest[:length]) == be.Uint32(head[8:])
 }
 
-func (w *wal) close() error {
-	if w.file == nil {
-		return nil
-	}
-	return w.file.Close()
-}
-
-// The methods below join the write-ahead log and bbolt into one log. Their callers hold s.using for reading.
-
-// lastIndex returns the index of the log's last entry. The write-ahead log is read first, so that a concurrent
-// checkpoint cannot hide an entry.
-func (s *sumStore) lastIndex() (uint64, error) {
-	walLast := s.wal.lastIndex()
-	boltLast, err := s.bolt.LastIndex()
-	return max(walLast, boltLast), err
-}
-
-// appendEntries makes the entries durable, in the write-ahead log if possible. The caller holds s.changing.
-func (s *sumStore) appendEntries(entries []*raft.Log) error {
-	last, err := s.lastIndex()
-	if err != nil {
-		return err
-	}
-	// The log's first entry, and the entries behind a snapshot's gap, go to bbolt.
-	if last > 0 && continues(last, entries) {
-		stored, err := s.wal.append(entries)
-		if stored {
-			return nil
+// decodeEntries decodes a frame's entries, which share their bytes with b.
+func decodeEntries(b []byte) (entries []*raft.Log, valid bool) {
+	be := binary.BigEndian
+	for len(b) >= walEntryHead {
+		l := &raft.Log{
+			Index: be.Uint64(b), Term: be.Uint64(b[8:]), Type: raft.LogType(b[28]),
+			AppendedAt: time.Unix(int64(be.Uint64(b[16:])), int64(be.Uint32(b[24:]))).UTC(),
 		}
-		if err != nil {
-			s.log.Warn("cannot append to the write-ahead log, will write to the raft database", "error", err)
+		dataEnd := uint64(be.Uint32(b[29:]))
+		end := dataEnd + uint64(be.Uint32(b[33:]))
+		b = b[walEntryHead:]
+		if end > uint64(len(b)) {
+			return nil, false
 		}
+		l.Data, l.Extensions = b[:dataEnd:dataEnd], b[dataEnd:end:end]
+		entries, b = append(entries, l), b[end:]
 	}
-	if err := s.bolt.StoreLogs(slices.Concat(s.wal.entries, entries)); err != nil {
-		return err
-	}
-	if err := s.wal.reset(); err != nil {
-		// The entries are durable, and load skips the file's frames. The next append tries the reset again.
-		s.log.Debug("cannot reset the write-ahead log", "error", err)
-	}
-	return nil
-}
-
-// continues reports whether the entries have the consecutive indexes after last.
-func continues(last uint64, entries []*raft.Log) bool {
-	for i, l := range entries {
-		if l.Index != last+1+uint64(i) {
-			return false
-		}
-	}
-	return true
-}
-
-// checkpoint moves all entries to bbolt, and durably empties the write-ahead log. The caller holds s.changing.
-func (s *sumStore) checkpoint() error {
-	if s.wal.file == nil {
-		return nil
-	}
-	if len(s.wal.entries) > 0 {
-		if err := s.bolt.StoreLogs(s.wal.entries); err != nil {
-			return err
-		}
-	}
-	return s.wal.reset()
+	return entries, len(b) == 0
 }

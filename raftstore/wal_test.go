@@ -2,35 +2,34 @@ package raftstore
 
 import (
 	"bytes"
+	"context"
+	"encoding/hex"
 	"errors"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
+	"stellar.io/stellar/ipam"
 )
 
-// walBed is an open log, and a model of the entries that the log has acknowledged.
+// The agent of this released store was killed, so its last entries are only in the write-ahead log.
+const (
+	walRelease   = "17c3baa8"
+	walLastIndex = 89
+)
+
+// walBed is a copy of the store of walRelease.
 type walBed struct {
-	t     *testing.T
-	cfg   Config
-	log   *sumStore
-	model []*raft.Log
-	term  uint64
+	t   *testing.T
+	cfg Config
 }
 
-func newWALBed(t *testing.T) *walBed {
+func newWALBed(t *testing.T, parent string) *walBed {
 	t.Helper()
-	b := &walBed{t: t, cfg: testConfig(t.TempDir()).withDefaults(), term: 2}
-	mustInit(t, b.cfg)
-	b.cfg.Verified = true // No snapshot covers the entries that these tests delete.
-	b.log = b.mustOpen(b.cfg.Dir)
-	t.Cleanup(func() { b.must(b.log.Close()) })
-	b.must(b.log.DeleteRange(1, firstIndex))
-	b.append(1, 1, 10) // The log's first entry goes to bbolt.
-	return b
+	return &walBed{t: t, cfg: copyReleased(t, walRelease, parent).withDefaults()}
 }
 
 func (b *walBed) must(err error) {
@@ -40,215 +39,211 @@ func (b *walBed) must(err error) {
 	}
 }
 
-func (b *walBed) mustOpen(dir string) *sumStore {
+func (b *walBed) path(name string) string { return filepath.Join(b.cfg.Dir, name) }
+
+// released returns a file as the release has left it.
+func (b *walBed) released(name string) []byte { return readReleased(b.t, walRelease, "raft/"+name) }
+
+func (b *walBed) replace(name string, data []byte) {
 	b.t.Helper()
-	f, err := openFiles(b.cfg, dir, false)
-	b.must(err)
-	return f.bolt
+	b.must(os.WriteFile(b.path(name), data, 0o600))
 }
 
-func (b *walBed) last() uint64 { return b.model[len(b.model)-1].Index }
-
-// append stores count entries with size bytes each, beginning at the index first.
-func (b *walBed) append(first uint64, count, size int) {
+// loseMark replaces the mark by one that knows no entry. The release did not sync that file.
+func (b *walBed) loseMark() {
 	b.t.Helper()
-	var batch []*raft.Log
-	for i := range uint64(count) {
-		l := newEntry(bytes.Repeat([]byte{byte(first + i)}, size))
-		l.Index, l.Term = first+i, b.term
-		if l.Index%2 == 0 {
-			l.AppendedAt = time.Now()
-		}
-		batch = append(batch, &l)
-	}
-	b.must(b.log.StoreLogs(batch))
-	b.model = append(b.model, batch...)
-}
-
-// truncate deletes the last count entries, as a follower does for a new leader.
-func (b *walBed) truncate(count int) {
-	b.t.Helper()
-	keep := len(b.model) - count
-	b.must(b.log.DeleteRange(b.model[keep].Index, b.last()))
-	b.model, b.term = b.model[:keep], b.term+1
-}
-
-// crash returns a copy of the files, as a killed process leaves them.
-func (b *walBed) crash() (dir string) {
-	b.t.Helper()
-	dir = b.t.TempDir()
-	b.must(copyForPeek(b.cfg.Dir, dir))
-	return dir
-}
-
-// wantModel fails the test unless the log has exactly the model's entries.
-func (b *walBed) wantModel(log *sumStore) {
-	b.t.Helper()
-	first, errFirst := log.FirstIndex()
-	last, errLast := log.LastIndex()
-	b.must(errors.Join(errFirst, errLast))
-	if first != b.model[0].Index || last != b.last() {
-		b.t.Fatalf("the log has the entries %d to %d, want %d to %d", first, last, b.model[0].Index, b.last())
-	}
-	for _, want := range b.model {
-		var got raft.Log
-		b.must(log.GetLog(want.Index, &got))
-		if logSum(&got) != logSum(want) {
-			b.t.Fatalf("entry %d is of term %d and has %d bytes, want %d and %d", want.Index, got.Term, len(got.Data), want.Term, len(want.Data))
-		}
-	}
-}
-
-func (b *walBed) wantModelIn(dir string) {
-	b.t.Helper()
-	log := b.mustOpen(dir)
-	b.wantModel(log)
-	b.must(log.Close())
-}
-
-func (b *walBed) read(name string) []byte {
-	b.t.Helper()
-	data, err := os.ReadFile(filepath.Join(b.cfg.Dir, name))
-	b.must(err)
-	return data
-}
-
-func (b *walBed) replace(dir, name string, data []byte) {
-	b.t.Helper()
-	b.must(os.WriteFile(filepath.Join(dir, name), data, 0o600))
-}
-
-// TestWALRandomOperations kills the process after each change of the log.
-func TestWALRandomOperations(t *testing.T) {
-	t.Parallel()
-	b, rng := newWALBed(t), rand.New(rand.NewPCG(1, 2))
-	for range 100 {
-		switch choice := rng.IntN(12); {
-		case choice == 0:
-			b.append(b.last()+1, 1, walSize/3)
-		case choice == 1: // after a snapshot from the leader
-			b.append(b.last()+10, 2, 100)
-		case choice == 2 && len(b.model) > 1:
-			b.truncate(1 + rng.IntN(min(5, len(b.model)-1)))
-		case choice == 3 && len(b.model) > 1: // a compaction
-			drop := 1 + rng.IntN(len(b.model)-1)
-			b.must(b.log.DeleteRange(b.model[0].Index, b.model[drop-1].Index))
-			b.model = b.model[drop:]
-		case choice == 4: // a restart after a crash
-			dir := b.crash()
-			b.must(b.log.Close())
-			b.cfg.Dir, b.log = dir, b.mustOpen(dir)
-		default:
-			b.append(b.last()+1, 1+rng.IntN(3), rng.IntN(200))
-		}
-		b.wantModel(b.log)
-		b.wantModelIn(b.crash())
-	}
-}
-
-// TestWALSparesBolt checks that appends leave bbolt's file alone until the write-ahead log is full, and that a store
-// needs no write-ahead log after Close.
-func TestWALSparesBolt(t *testing.T) {
-	t.Parallel()
-	b := newWALBed(t)
-	before := b.read(logFile)
-	for range 3 {
-		b.append(b.last()+1, 1, walSize/4)
-	}
-	if !bytes.Equal(b.read(logFile), before) {
-		t.Error("an append has written to bbolt")
-	}
-	b.append(b.last()+1, 1, walSize/4)
-	b.append(b.last()+1, 1, 100)
-	if size := len(b.read(walFile)); size != walSize || len(b.log.wal.entries) != 1 {
-		t.Errorf("after a checkpoint and an append, the file has %d bytes and %d entries", size, len(b.log.wal.entries))
-	}
-	b.must(b.log.Close())
-	b.must(os.Remove(filepath.Join(b.cfg.Dir, walFile)))
-	b.log = b.mustOpen(b.cfg.Dir)
-	b.wantModel(b.log)
-}
-
-// TestWALInterruptedCheckpoint has a crash between bbolt's commit and the reset of the write-ahead log. The last frame
-// is that of a failed append, which a shorter append has replaced.
-func TestWALInterruptedCheckpoint(t *testing.T) {
-	t.Parallel()
-	b := newWALBed(t)
-	b.append(2, 2, 100)
-	failed := []*raft.Log{{Index: 4, Term: b.term}, {Index: 5, Term: b.term}}
-	b.must(b.log.wal.writeAt(encodeFrame(b.log.wal.salt, b.log.wal.end, failed), b.log.wal.end))
-	b.log.wal.suspend()
-	stale := b.read(walFile)
-	b.term++
-	b.append(4, 1, 100)
-	dir := b.crash()
-	b.replace(dir, walFile, stale)
-	b.wantModelIn(dir)
-}
-
-// TestWALFailedWrite checks that bbolt takes the entries that the write-ahead log refuses.
-func TestWALFailedWrite(t *testing.T) {
-	t.Parallel()
-	b := newWALBed(t)
-	b.append(2, 2, 100)
-	writable := b.log.wal.file
-	readOnly, err := os.Open(writable.Name())
-	b.must(err)
-	b.log.wal.file = readOnly
-	b.append(4, 1, 100)
-	b.append(5, 1, 100)
-	b.wantModelIn(b.crash())
-	if err := b.log.DeleteRange(3, 5); err == nil {
-		t.Error("entries were deleted although the write-ahead log would bring them back")
-	}
-	b.log.wal.file = writable
-	b.must(readOnly.Close())
-	b.truncate(3)
-	b.wantModelIn(b.crash())
-}
-
-// TestWALDamage checks that only an append that was never acknowledged may be missing.
-func TestWALDamage(t *testing.T) {
-	t.Parallel()
-	b := newWALBed(t)
-	olderBolt := b.read(logFile)
-	b.append(2, 1, walSize) // a checkpoint
-	earlyMark := b.read(markFile)
-	b.append(3, 1, 20)
-	lastFrame := b.log.wal.end
-	b.append(4, 1, 20)
-	good, dir := b.read(walFile), b.crash()
-	wantCorrupt := func(what string, at int) {
-		t.Helper()
-		if _, err := openFiles(b.cfg, dir, false); !errors.Is(err, ErrCorrupt) {
-			t.Fatalf("%s at byte %d: got %v, want %v", what, at, err, ErrCorrupt)
-		}
-	}
-	flip := func(at int) {
-		bad := bytes.Clone(good)
-		bad[at] ^= 1
-		b.replace(dir, walFile, bad)
-	}
-	for at := 0; at < b.log.wal.end; at += 3 {
-		flip(at)
-		wantCorrupt("a flipped bit", at)
-	}
-	b.replace(dir, walFile, good[:lastFrame])
-	wantCorrupt("a truncation", lastFrame)
-	b.must(os.Remove(filepath.Join(dir, walFile)))
-	wantCorrupt("a missing file", 0)
-
-	// After a loss of power, the mark may not know the last entries.
-	b.replace(dir, markFile, earlyMark)
-	flip(lastFrame - 1)
-	wantCorrupt("a flipped bit before the last frame", lastFrame-1)
-	flip(b.log.wal.end - 1)
-	b.model = b.model[:3]
-	b.wantModelIn(dir)
-	b.replace(dir, logFile, olderBolt)
-	b.must(os.Remove(filepath.Join(dir, markFile)))
-	mark, err := createMark(dir, marked{})
+	mark, err := createMark(b.cfg.Dir, marked{})
 	b.must(err)
 	b.must(mark.close())
-	wantCorrupt("a gap before the first frame", 0)
+}
+
+// open opens and closes the store, and returns its last index.
+func (b *walBed) open() (last uint64, err error) {
+	f, err := openFiles(b.cfg, b.cfg.Dir, false)
+	if err != nil {
+		return 0, err
+	}
+	last, err = f.bolt.LastIndex()
+	return last, errors.Join(err, f.bolt.Close())
+}
+
+func (b *walBed) wantState(st *ipam.State) {
+	b.t.Helper()
+	want := strings.TrimSpace(string(readReleased(b.t, walRelease, "state.sha256")))
+	if sum := st.Hash(); hex.EncodeToString(sum[:]) != want {
+		b.t.Errorf("the state at index %d has the hash %x, want %s", st.Index(), sum, want)
+	}
+}
+
+// migrate opens the store once, which must delete the write-ahead log.
+func (b *walBed) migrate() {
+	b.t.Helper()
+	_, err := b.open()
+	b.must(err)
+	if !isMissing(b.path(walFile)) {
+		b.t.Errorf("%s is still there", walFile)
+	}
+}
+
+// TestWALMigration opens the store in each state that an interrupted migration can leave.
+func TestWALMigration(t *testing.T) {
+	t.Parallel()
+	afterCommit := func(b *walBed) {
+		b.migrate()
+		b.replace(walFile, b.released(walFile))
+	}
+	for name, interrupt := range map[string]func(*walBed){
+		"not begun":                   func(*walBed) {},
+		"not begun, after power loss": (*walBed).loseMark,
+		"torn commit": func(b *walBed) {
+			afterCommit(b)
+			forgetLast(b.t, b.path(logFile))
+		},
+		"before the mark is raised": func(b *walBed) {
+			afterCommit(b)
+			b.loseMark()
+		},
+		"before the file is deleted": afterCommit,
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newWALBed(t, t.TempDir())
+			interrupt(b)
+			b.migrate()
+			st, err := StoppedState(b.cfg)
+			b.must(err)
+			b.wantState(st)
+		})
+	}
+}
+
+// TestWALMigrationRaisesMark checks that the loss of the moved entries is noticed, although the release's mark was behind.
+func TestWALMigrationRaisesMark(t *testing.T) {
+	t.Parallel()
+	b := newWALBed(t, t.TempDir())
+	b.loseMark()
+	b.migrate()
+	forgetLast(t, b.path(logFile))
+	if last, err := b.open(); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("the log ends at %d (%v), want %v", last, err, ErrCorrupt)
+	}
+}
+
+// TestWALMigrationOnFullDisk checks that a store without room for the migration keeps its write-ahead log, shows all of
+// its entries, and migrates without a restart once there is room.
+func TestWALMigrationOnFullDisk(t *testing.T) { simulate(t, testWALMigrationOnFullDisk) }
+
+func testWALMigrationOnFullDisk(t *testing.T) {
+	disk := newSmallDisk(t)
+	b := newWALBed(t, string(disk))
+	repair := disk.fill(t, 0)
+	if _, err := Open(b.cfg); !errors.Is(err, syscall.ENOSPC) || errors.Is(err, ErrCorrupt) {
+		t.Fatalf("Open without AwaitDisk: got %v, want %v", err, syscall.ENOSPC)
+	}
+
+	b.cfg.AwaitDisk = true
+	s, err := Open(b.cfg)
+	b.must(err)
+	ctx, cancel := context.WithCancel(t.Context())
+	r := &running{Store: s, cancel: cancel, done: make(chan error, 1)}
+	go func() { r.done <- s.Run(ctx) }()
+	defer r.mustStop(t)
+	time.Sleep(5 * termRetry)
+	if err := s.Stats().DiskError; !errors.Is(err, syscall.ENOSPC) || isMissing(b.path(walFile)) {
+		t.Errorf("on the full disk, the error is %v, and %s is missing: %t", err, walFile, isMissing(b.path(walFile)))
+	}
+	s.View(b.wantState)
+
+	repair()
+	b.must(s.WaitLeader(within(t, time.Minute)))
+	s.View(b.wantState)
+	if !isMissing(b.path(walFile)) {
+		t.Errorf("%s is still there", walFile)
+	}
+}
+
+// walFrames returns the offset of each frame, followed by the end of the last frame.
+func walFrames(file []byte) []int {
+	salt := walSalt(file)
+	offsets := []int{len(salt)}
+	for {
+		end := offsets[len(offsets)-1]
+		payload, valid := frameAt(file, salt, end)
+		if !valid {
+			return offsets
+		}
+		offsets = append(offsets, end+walFrameHead+len(payload))
+	}
+}
+
+// TestWALDamage checks that damage is reported, and that the damaged file stays.
+func TestWALDamage(t *testing.T) {
+	t.Parallel()
+	const block = 4096
+	good := readReleased(t, walRelease, "raft/"+walFile)
+	frames := walFrames(good)
+	lastFrame, end := frames[len(frames)-2], frames[len(frames)-1]
+	flipped := func(at int) []byte {
+		bad := bytes.Clone(good)
+		bad[at] ^= 1
+		return bad
+	}
+	zeroed := func(at int) []byte {
+		bad := bytes.Clone(good)
+		clear(bad[at/block*block:][:block])
+		return bad
+	}
+	for _, tt := range []struct {
+		name      string
+		file      []byte
+		needsMark bool // without the mark, the damage looks like a torn write or an emptied file
+	}{
+		{"flipped bit in the first frame's length", flipped(frames[0] + 3), false},
+		{"flipped bit before the last frame", flipped(lastFrame - 1), false},
+		{"zeroed first block", zeroed(0), false},
+		{"zeroed block in the middle", zeroed(end / 2), false},
+		{"truncation", good[:lastFrame], false},
+		{"flipped bit in the salt", flipped(0), true},
+		{"flipped bit in the last frame", flipped(end - 1), true},
+		{"zeroed last block", zeroed(end - 1), true},
+		{"only zeros", make([]byte, walSize), true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b := newWALBed(t, t.TempDir())
+			b.replace(walFile, tt.file)
+			if !tt.needsMark {
+				b.loseMark()
+			}
+			for range 2 {
+				if last, err := b.open(); !errors.Is(err, ErrCorrupt) {
+					t.Fatalf("the log ends at %d (%v), want %v", last, err, ErrCorrupt)
+				}
+			}
+			if kept, err := os.ReadFile(b.path(walFile)); !bytes.Equal(kept, tt.file) {
+				t.Errorf("the damaged file has changed: %v", err)
+			}
+		})
+	}
+	t.Run("a torn last frame is no damage", func(t *testing.T) {
+		b := newWALBed(t, t.TempDir())
+		b.replace(walFile, flipped(end-1))
+		b.loseMark()
+		if last, err := b.open(); err != nil || last != walLastIndex-1 {
+			t.Errorf("the log ends at %d (%v), want %d", last, err, walLastIndex-1)
+		}
+	})
+}
+
+// TestWALMustConnect checks that a gap between bbolt and the write-ahead log is reported.
+func TestWALMustConnect(t *testing.T) {
+	t.Parallel()
+	b := newWALBed(t, t.TempDir())
+	b.loseMark()
+	bolt, err := newBolt(b.cfg, b.path(logFile))
+	b.must(err)
+	last, err := bolt.LastIndex()
+	b.must(err)
+	b.must(errors.Join(bolt.DeleteRange(last, last), bolt.Close()))
+	if _, err := b.open(); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), walFile) {
+		t.Errorf("got %v, want %v for %s", err, ErrCorrupt, walFile)
+	}
 }

@@ -46,7 +46,6 @@ var targets = []target{
 		[]string{"Attach: CNI / (own part + lease), mode routed" + fast}, Limit{Floor: 3, Goal: 5}},
 	{"leases a second, 256 callers on a follower of three / etcd's",
 		[]string{"Leases: leases / etcd's"}, Limit{Floor: 3.5, Goal: 5}},
-	{"speed of one lease after the other / etcd's", []string{"Leases: etcd / one lease after the other"}, Limit{Floor: 0.75, Goal: 1}},
 	{"time from containerd's event to a working network / an earlier release",
 		[]string{attachTime + ": event to network / release 2bc412c"}, Limit{Floor: 1.7, Less: true}},
 	{"speed of CNI ADD / bridge + host-local",
