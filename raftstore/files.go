@@ -41,6 +41,7 @@ func openFiles(cfg Config, dir string, create bool) (f files, err error) {
 		return f, err
 	}
 	f.log = &logStore{LogStore: f.bolt, busy: &f.bolt.busy, log: cfg.Logger}
+	f.bolt.isOnlyVoter = f.log.isOnlyVoter
 	inner, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshots, newHCLog(cfg.Logger))
 	f.snapshots = &snapshotStore{SnapshotStore: inner, dir: filepath.Join(dir, snapshotDir)}
 	if err == nil {
@@ -51,7 +52,7 @@ func openFiles(cfg Config, dir string, create bool) (f files, err error) {
 	switch {
 	case err != nil:
 	case create:
-		f.bolt.mark, err = createMark(dir, marked{})
+		f.bolt.mark, err = createMark(dir)
 	default:
 		err = openOld(cfg, f, dir)
 	}

@@ -59,6 +59,12 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	return err
 }
 
+// isOnlyVoter reports whether Raft commits an entry without another voter. It also returns true before Raft has started.
+func (s *logStore) isOnlyVoter() bool {
+	r := s.raft.Load()
+	return r == nil || r.State() == raft.Leader && len(voters(servers(r))) == 1
+}
+
 // mustComplete reports whether the library would disagree with its log if it learnt that an append has failed. first is
 // the first entry of that append.
 func (s *logStore) mustComplete(r *raft.Raft, first *raft.Log, leads bool) bool {

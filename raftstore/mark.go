@@ -24,10 +24,11 @@ type marked struct {
 	vote uint64 // the term of the last vote
 }
 
-// mark is the file that says so. It is written after what it speaks of, and not made
-// durable each time, for that would cost a commit a second fsync: after a loss of power
-// it may say less than there is, never more. Its two slots, a page apart, are written
-// in turn: at least one is whole at any moment.
+// mark is the file that stores marked. It is written after each commit of bbolt, so it never says more than there is.
+// Without the mark, a meta page that is damaged after its commit would look like a commit that a power cut has interrupted.
+//
+// The mark is synced, except after an append whose entries need another voter's disk too. A third fsync would cost a
+// cluster a quarter of its throughput. The two slots are a page apart and are written in turn, so one is always whole.
 //
 //	slot   magic (8) sequence (8) last (8) term (8) vote (8) crc of all of these (4)
 type mark struct {
@@ -64,14 +65,14 @@ func decodeMark(b []byte) (m marked, ok bool) {
 
 // createMark makes the file, durably, in place of any that is there. Both slots have
 // their place on the disk from then on: a full one does not matter to them.
-func createMark(dir string, m marked) (*mark, error) {
+func createMark(dir string) (*mark, error) {
 	f, err := os.OpenFile(filepath.Join(dir, markFile), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	k := &mark{file: f}
 	for range 2 {
-		if err := k.put(m); err != nil {
+		if err := k.reached(0, false); err != nil {
 			return nil, errors.Join(err, f.Close())
 		}
 	}
@@ -108,43 +109,33 @@ func openMark(dir string) (*mark, error) {
 	return k, nil
 }
 
-// put writes m into the older slot. The caller holds mu, or is alone.
-func (k *mark) put(m marked) error {
-	m.seq = k.now.seq + 1
-	if _, err := k.file.WriteAt(m.encode(), int64(m.seq%2)*markSlot); err != nil {
-		return err
-	}
-	k.now = m
-	return nil
-}
-
-func (k *mark) change(fn func(*marked)) error {
+// change writes the result of fn into the older slot, and syncs the file if durable is set.
+func (k *mark) change(durable bool, fn func(*marked)) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	m := k.now
-	if fn(&m); m == k.now {
-		return nil
+	fn(&m)
+	m.seq++
+	_, err := k.file.WriteAt(m.encode(), int64(m.seq%2)*markSlot)
+	if err == nil && durable {
+		err = k.file.Sync()
 	}
-	return k.put(m)
+	if err == nil {
+		k.now = m
+	}
+	return err
 }
 
-func (k *mark) reached(last uint64) error { return k.change(func(m *marked) { m.last = last }) }
-func (k *mark) termIs(term uint64) error  { return k.change(func(m *marked) { m.term = term }) }
-func (k *mark) voteIs(term uint64) error  { return k.change(func(m *marked) { m.vote = term }) }
+func (k *mark) reached(last uint64, durable bool) error {
+	return k.change(durable, func(m *marked) { m.last = last })
+}
 
-// lower makes durable that the log may end at last from now on.
+func (k *mark) termIs(term uint64) error { return k.change(true, func(m *marked) { m.term = term }) }
+func (k *mark) voteIs(term uint64) error { return k.change(true, func(m *marked) { m.vote = term }) }
+
+// lower records that the log may end at last from now on.
 func (k *mark) lower(last uint64) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if last >= k.now.last {
-		return nil
-	}
-	m := k.now
-	m.last = last
-	if err := k.put(m); err != nil {
-		return err
-	}
-	return k.file.Sync()
+	return k.change(true, func(m *marked) { m.last = min(m.last, last) })
 }
 
 func (k *mark) get() marked {
@@ -187,5 +178,5 @@ func (s *sumStore) verifyMark() error {
 		return fmt.Errorf("%w: the log ends at index %d, term %d, vote term %d, but had reached %d, %d, %d",
 			ErrCorrupt, last, term, vote, m.last, m.term, m.vote)
 	}
-	return s.mark.change(func(m *marked) { m.last, m.term, m.vote = last, term, vote })
+	return s.mark.change(true, func(m *marked) { m.last, m.term, m.vote = last, term, vote })
 }

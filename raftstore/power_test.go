@@ -4,6 +4,7 @@ package raftstore
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -118,7 +119,13 @@ func (d *failingDisk) more(n int) {
 // wantAll fails the test unless the store has all that was acknowledged.
 func (d *failingDisk) wantAll(when string) {
 	d.t.Helper()
-	r := mustRun(d.t, testConfig(d.backing))
+	d.wantAllIn(testConfig(d.backing), when)
+}
+
+// wantAllIn is wantAll for a copy of the store.
+func (d *failingDisk) wantAllIn(cfg Config, when string) {
+	d.t.Helper()
+	r := mustRun(d.t, cfg)
 	sub := testSubnet(d.t, r.Store)
 	r.View(func(s *ipam.State) {
 		for i := range d.acked {
@@ -155,6 +162,65 @@ func TestFaultPowerLossStore(t *testing.T) {
 	}
 	acked, _ := d.count()
 	faults.Report(t, faults.InProcess, "power loss, a store alone", "%d power cuts, %d acknowledged: 0 lost", cuts, acked)
+}
+
+// TestFaultTornBlock cuts the power, which loses all that was not fsynced, and zeroes one block of 4 KiB, as an SD card
+// does. The store must have all that it has acknowledged, or be corrupt. If the next append could have written that
+// block, the store must open.
+func TestFaultTornBlock(t *testing.T) {
+	const block, leases = 4096, 21
+	d := newFailingDisk(t)
+	d.run(leases)
+	waitFor(t, func() bool { acked, _ := d.count(); return acked == leases })
+	d.kill()
+	if err := d.PowerCut(rand.New(rand.NewPCG(1, 0)), 0); err != nil {
+		t.Fatal(err)
+	}
+	stored := testConfig(d.backing).Dir
+	isNextWrite := blocksOfNextAppend(t, stored)
+	corrupt := 0
+	for _, name := range []string{logFile, markFile} {
+		good, err := os.ReadFile(filepath.Join(stored, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for at := 0; at < len(good); at += block {
+			cfg, torn := testConfig(t.TempDir()), bytes.Clone(good)
+			clear(torn[at:min(at+block, len(torn))])
+			if err := errors.Join(os.CopyFS(cfg.Dir, os.DirFS(stored)), os.WriteFile(filepath.Join(cfg.Dir, name), torn, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := Examine(cfg); errors.Is(err, ErrCorrupt) && !isNextWrite(name, at) {
+				corrupt++
+				continue
+			}
+			d.wantAllIn(cfg, fmt.Sprintf("block %d of %s is zeroed", at/block, name))
+		}
+	}
+	if corrupt == 0 {
+		t.Error("no block held data")
+	}
+}
+
+// blocksOfNextAppend returns a function that reports whether the next append may write a file's block at an offset. bbolt
+// writes only pages that are not in use and the older meta page, and the mark has a second slot.
+func blocksOfNextAppend(t *testing.T, dir string) func(name string, offset int) bool {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(dir, logFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	meta, _ := readMeta(data)
+	if other, _ := readMeta(data[meta.pageSize:]); other.tx > meta.tx {
+		meta = other
+	}
+	used := &boltPages{data: data, meta: meta, seen: map[uint64]bool{meta.tx % 2: true}}
+	if err := used.tree(meta.root, nil, nil, 0); err != nil {
+		t.Fatal(err)
+	}
+	return func(name string, offset int) bool {
+		return name == markFile || !used.seen[uint64(offset)/uint64(meta.pageSize)]
+	}
 }
 
 // TestFaultFailingDiskStore: a store alone, whose writes and fsyncs fail for a while, goes

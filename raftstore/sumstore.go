@@ -34,6 +34,9 @@ type sumStore struct {
 	using sync.RWMutex // held for writing while bolt is replaced
 	bolt  *raftboltdb.BoltStore
 
+	// isOnlyVoter reports whether an entry is committed once this log has it; see mark.
+	isOnlyVoter func() bool
+
 	mark *mark
 	log  *slog.Logger
 	busy busySince
@@ -127,7 +130,7 @@ func (s *sumStore) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 		s.written.add(logs)
-		return s.mark.reached(logs[len(logs)-1].Index)
+		return s.mark.reached(logs[len(logs)-1].Index, s.isOnlyVoter())
 	})
 }
 

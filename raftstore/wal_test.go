@@ -52,7 +52,7 @@ func (b *walBed) replace(name string, data []byte) {
 // loseMark replaces the mark by one that knows no entry. The release did not sync that file.
 func (b *walBed) loseMark() {
 	b.t.Helper()
-	mark, err := createMark(b.cfg.Dir, marked{})
+	mark, err := createMark(b.cfg.Dir)
 	b.must(err)
 	b.must(mark.close())
 }
