@@ -148,6 +148,9 @@ func (c *bugreport) fromCommand(ctx context.Context, args []string) reportFile {
 	if c.app.address != "" {
 		line = append(line, "-a", c.app.address)
 	}
+	if args[0] == "check" { // Without the agent, it reads the configuration and the data directory itself.
+		line = append(line, "--config="+c.agentFlags.file, "--data-dir="+*c.set["data-dir"], "--containerd-address="+*c.set["containerd-address"])
+	}
 	code := sub.main(ctx, line)
 	f := reportFile{Name: "commands/" + strings.ReplaceAll(strings.Join(args, "-"), "---", "-") + ".json", data: out.Bytes()}
 	if code != exitOK {
