@@ -45,7 +45,7 @@ type Config struct {
 	// the whole log, whose last entries may not be committed, or a newer one of another server.
 	// If the disk starts to refuse writes later, View switches to another server's state.
 	AwaitDisk bool
-	// ScratchDir is where Peek puts its copy, if it can; otherwise in the temporary directory.
+	// ScratchDir is where Peek, Examine and StoppedState put their copy, if they can; otherwise in the temporary directory.
 	ScratchDir string
 
 	// AddressOf says where a node is reached now; false: not known, the address in

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"stellar.io/stellar/ipam"
 )
@@ -17,43 +19,75 @@ import (
 // not to decide by. It returns Open's errors, and ErrCorrupt, too, when the store was
 // written meanwhile.
 func Peek(cfg Config) (*ipam.State, error) {
-	cfg = cfg.withDefaults()
-	dir, err := os.MkdirTemp(cfg.ScratchDir, "stellar-peek-")
-	if err != nil {
-		dir, err = os.MkdirTemp("", "stellar-peek-")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("copy the store: %w", err)
-	}
-	defer os.RemoveAll(dir)
-	if err := copyForPeek(cfg.Dir, dir); err != nil {
-		return nil, fmt.Errorf("copy the store: %w", err)
-	}
-	cfg.Dir, cfg.Verified = dir, false
-	if follows, err := Follows(dir); err == nil && follows {
-		st, err := readState(dir)
+	if follows, err := Follows(cfg.Dir); err == nil && follows {
+		st, err := readState(cfg.Dir)
 		if errors.Is(err, fs.ErrNotExist) {
 			return ipam.New(), nil
 		}
 		return st, err
 	}
-	return StoppedState(cfg)
-}
-
-// StoppedState returns the state of a store that no process uses, with all that its log has,
-// committed or not. It returns Open's errors or ErrFollower.
-func StoppedState(cfg Config) (*ipam.State, error) {
-	cfg = cfg.withDefaults()
-	f, err := openStopped(cfg)
+	st, _, err := replayCopy(cfg.withDefaults())
 	if err != nil {
-		return nil, fmt.Errorf("read the store: %w", err)
-	}
-	st, _, err := replay(cfg, f)
-	if err = errors.Join(err, f.bolt.Close()); err != nil {
 		return nil, fmt.Errorf("read the store: %w", err)
 	}
 	return st, nil
 }
+
+// StoppedState returns the state of a store that no process uses, with all that its log has,
+// committed or not. It changes nothing, and returns Open's errors or ErrFollower.
+func StoppedState(cfg Config) (*ipam.State, error) {
+	st, _, err := replayStopped(cfg.withDefaults())
+	if err != nil {
+		return nil, fmt.Errorf("read the store: %w", err)
+	}
+	return st, nil
+}
+
+// replayStopped is replayCopy for a store that no process uses. It keeps writers out meanwhile.
+func replayStopped(cfg Config) (*ipam.State, Survivor, error) {
+	if log, err := os.Open(filepath.Join(cfg.Dir, logFile)); err == nil { // replayCopy reports a file that cannot be read.
+		defer log.Close()
+		if err := lockShared(log, cfg.LockTimeout); err != nil {
+			return nil, Survivor{}, err
+		}
+	}
+	return replayCopy(cfg)
+}
+
+// replayCopy replays a temporary copy of the store. Opening a store writes to it: bbolt commits a transaction, the
+// snapshot store tests its directory, and damaged snapshots and the write-ahead log are moved.
+func replayCopy(cfg Config) (*ipam.State, Survivor, error) {
+	if err := checkMember(cfg); err != nil {
+		return nil, Survivor{}, err
+	}
+	dir, err := os.MkdirTemp(cfg.ScratchDir, "stellar-peek-")
+	if err != nil {
+		dir, err = os.MkdirTemp("", "stellar-peek-")
+	}
+	if err == nil {
+		defer os.RemoveAll(dir)
+		err = copyForPeek(cfg.Dir, dir)
+	}
+	if err != nil {
+		return nil, Survivor{}, fmt.Errorf("copy the store: %w", err)
+	}
+	cfg.Verified, cfg.Logger = false, slog.New(slog.DiscardHandler) // The log would report repairs of the copy.
+	f, err := openFiles(cfg, dir, false)
+	if err != nil {
+		return nil, Survivor{}, copyError{error: err, copied: dir, original: cfg.Dir}
+	}
+	st, sv, err := replay(cfg, f)
+	return st, sv, errors.Join(err, f.bolt.Close())
+}
+
+// copyError is an error of a store's copy. Its text names the original's files.
+type copyError struct {
+	error
+	copied, original string
+}
+
+func (e copyError) Error() string { return strings.ReplaceAll(e.error.Error(), e.copied, e.original) }
+func (e copyError) Unwrap() error { return e.error }
 
 // copyForPeek copies all files but backups. One that disappears meanwhile, such as an
 // old snapshot, is passed over.

@@ -42,17 +42,10 @@ type Recovered struct {
 	Backup   string // directory that holds the store as it was
 }
 
-// Examine says what the store of a stopped node holds. It changes nothing of that, but
-// does what Open does to a store of an older format. It returns Open's errors or
-// ErrFollower.
+// Examine says what the store of a stopped node holds. It changes nothing, and returns Open's errors or ErrFollower.
 func Examine(cfg Config) (Survivor, error) {
-	cfg = cfg.withDefaults()
-	f, err := openStopped(cfg)
+	_, sv, err := replayStopped(cfg.withDefaults())
 	if err != nil {
-		return Survivor{}, fmt.Errorf("examine store: %w", err)
-	}
-	_, sv, err := replay(cfg, f)
-	if err = errors.Join(err, f.bolt.Close()); err != nil {
 		return sv, fmt.Errorf("examine store: %w", err)
 	}
 	return sv, nil
@@ -79,14 +72,19 @@ func Recover(ctx context.Context, cfg Config, opts RecoverOptions) (Recovered, e
 
 // openStopped opens a store that no process runs, and keeps others out.
 func openStopped(cfg Config) (files, error) {
-	id, err := ownIdentity(cfg)
-	if err != nil {
+	if err := checkMember(cfg); err != nil {
 		return files{}, err
 	}
-	if id.Follows {
-		return files{}, fmt.Errorf("%s: %w", cfg.Dir, ErrFollower)
-	}
 	return openFiles(cfg, cfg.Dir, false)
+}
+
+// checkMember returns an error unless cfg.Dir holds this node's store, and that store has a Raft log.
+func checkMember(cfg Config) error {
+	id, err := ownIdentity(cfg)
+	if err == nil && id.Follows {
+		return fmt.Errorf("%s: %w", cfg.Dir, ErrFollower)
+	}
+	return err
 }
 
 func recoverFiles(ctx context.Context, cfg Config, f files, opts RecoverOptions) (Recovered, error) {

@@ -78,6 +78,21 @@ func lockExisting(path string) (*dataDir, error) {
 	return lockIn(path, root)
 }
 
+// lockShared keeps an agent out of a data directory, like lockExisting, but writes nothing.
+func lockShared(path string) (*dataDir, error) {
+	f, err := os.Open(filepath.Join(path, lockName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return &dataDir{}, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("data directory: %w", err)
+	}
+	if err := flock(path, f, unix.LOCK_SH); err != nil {
+		return nil, err
+	}
+	return &dataDir{lock: f}, nil
+}
+
 // Close lets the next agent in. It may be called more than once.
 func (d *dataDir) Close() error {
 	if d.lock == nil {
@@ -186,19 +201,33 @@ func lockIn(path string, root *os.Root) (*dataDir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s cannot be written: %w", path, err)
 	}
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		defer f.Close()
-		return nil, api.Errorf(api.CodeConflict, "data directory %s is used by %s", path, holderOf(f)).
-			WithHint("choose another --data-dir, or stop that agent: " + hint.Stop(hint.Agent).Quoted())
+	if err := flock(path, f, unix.LOCK_EX); err != nil {
+		return nil, err
 	}
-	if err == nil && !readOnly {
+	if !readOnly {
 		err = writePID(f)
 	}
 	if err != nil && !atomicfile.Unwritable(err) {
 		return nil, errors.Join(fmt.Errorf("lock data directory %s: %w", path, err), f.Close())
 	}
 	return &dataDir{lock: f}, nil
+}
+
+// flock locks f, the lock file of the data directory at path, without waiting. If that fails, it closes f.
+func flock(path string, f *os.File, how int) error {
+	err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
+	if err == nil {
+		return nil
+	}
+	defer f.Close()
+	if !errors.Is(err, unix.EWOULDBLOCK) {
+		return fmt.Errorf("lock data directory %s: %w", path, err)
+	}
+	if unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil { // The pid in the file is that of an earlier process.
+		return api.Errorf(api.CodeConflict, "data directory %s is used by `stellar raft recover`", path).WithHint("wait until that command has ended")
+	}
+	return api.Errorf(api.CodeConflict, "data directory %s is used by %s", path, holderOf(f)).
+		WithHint("choose another --data-dir, or stop that agent: " + hint.Stop(hint.Agent).Quoted())
 }
 
 func writePID(f *os.File) error {

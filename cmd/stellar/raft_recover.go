@@ -42,11 +42,11 @@ func (a *app) raftRecoverCommand() *cobra.Command {
 		if _, err := os.Stat(cfg.DataDir); errors.Is(err, fs.ErrNotExist) {
 			return api.Errorf(api.CodeNotFound, "data directory not found: %w", err).WithHint("give the node's data directory with --data-dir")
 		}
-		lock, err := lockExisting(cfg.DataDir)
+		reading, err := lockShared(cfg.DataDir)
 		if err != nil {
 			return err
 		}
-		defer lock.Close()
+		defer reading.Close()
 		do := a.recover
 		if do == nil {
 			do = recovery.Recover
@@ -63,6 +63,14 @@ func (a *app) raftRecoverCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := reading.Close(); err != nil {
+			return err
+		}
+		writing, err := lockExisting(cfg.DataDir)
+		if err != nil {
+			return err
+		}
+		defer writing.Close()
 		done, err := do(ctx, cfg, false)
 		if err != nil {
 			return err

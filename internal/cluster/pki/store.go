@@ -236,6 +236,9 @@ func (s *Store) CA() (*CA, error) {
 	return s.dir.ca()
 }
 
+// ReadCA is Store.CA for the directory at path. Unlike Open, it changes nothing.
+func ReadCA(path string) (*CA, error) { return dir{path}.ca() }
+
 // Clear removes all files, when the node has left its cluster. From then on each
 // handshake fails with ErrNoCertificate.
 func (s *Store) Clear() error {

@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"path/filepath"
+	"os"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
@@ -17,75 +16,92 @@ import (
 
 // Recover makes a stopped node the only voter of a new generation, which hands out no subnet until the
 // operator ends the reclaim. The node must have been a voter or a standby, and the caller holds the data
-// directory's lock. dryRun changes nothing. Recover may be killed and called again.
+// directory's lock. A dry run and a refusal change nothing. Recover may be killed and called again.
 func Recover(ctx context.Context, c config.Config, dryRun bool) (api.Recovery, error) {
-	n, err := stopped(c)
+	self, err := stopped(c)
 	if err == nil {
-		err = n.canLead()
+		err = canLead(self)
 	}
 	if err != nil {
 		return api.Recovery{}, err
 	}
-	cfg := n.self.StoreConfig()
-	if dryRun {
-		found, err := raftstore.Examine(cfg)
-		return n.describeRecovery(found), recoverError(err)
+	cfg := self.StoreConfig()
+	found, err := raftstore.Examine(cfg) // raftstore.Recover writes to a store before it finds damage.
+	if dryRun || err != nil {
+		return describeRecovery(self, found), recoverError(err)
 	}
-	if !n.self.Advertised().IsValid() {
+	if !self.Advertised().IsValid() {
 		return api.Recovery{}, api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(api.HintRepeat("--advertise IP:9640"))
 	}
-	cfg.Address = n.self.RaftAddress()
+	cfg.Address = self.RaftAddress()
 	var generation uint64
 	done, err := raftstore.Recover(ctx, cfg, raftstore.RecoverOptions{Merge: generationAbove(0, &generation)})
 	if err != nil {
 		return api.Recovery{}, recoverError(err)
 	}
-	out := n.describeRecovery(done.Survivor)
+	out := describeRecovery(self, done.Survivor)
 	out.Generation, out.Backup, out.Done = generation, done.Backup, true
 	return out, nil
 }
 
 // canLead refuses a follower, which has no Raft log, and a node without the CA's key, which could
 // admit no node and renew no certificate.
-func (l *Local) canLead() error {
-	follows, err := raftstore.Follows(l.self.RaftDir())
+func canLead(self *membership.Self) error {
+	follows, err := raftstore.Follows(self.RaftDir())
 	if follows && err == nil {
-		return api.Errorf(api.CodeConflict, "node %s follows a server and has no Raft log to recover", l.self.Identity().Name).
+		return api.Errorf(api.CodeConflict, "node %s follows a server and has no Raft log to recover", self.Identity().Name).
 			WithHint("recover a voting server instead, and this node rejoins automatically; if no server is left, restore one " +
 				hint.AsRoot("stellar cluster restore FILE").On("a fresh machine").String())
 	}
 	if err != nil {
 		return recoverError(err)
 	}
-	tls, err := l.self.OpenTLS()
-	if err != nil {
-		return recoverError(err)
-	}
-	switch _, err := tls.CA(); {
-	case errors.Is(err, pki.ErrNoCA):
-		return api.Errorf(api.CodeConflict, "node %s cannot take over: %w, which new nodes need to join", l.self.Identity().Name, err).
+	_, err = pki.ReadCA(self.Path(membership.TLSDir))
+	if errors.Is(err, pki.ErrNoCA) {
+		return api.Errorf(api.CodeConflict, "node %s cannot take over: %w, which new nodes need to join", self.Identity().Name, err).
 			WithHint("recover a former voter instead; if none is left, on a fresh machine: " + hint.AsRoot("stellar cluster restore FILE").Elsewhere().Quoted())
-	default:
-		return recoverError(err)
 	}
+	return recoverError(err)
 }
 
-// stopped loads a data directory, and refuses one without a store.
-func stopped(c config.Config) (*Local, error) {
-	dir := c.DataDir
-	there, err := raftstore.Initialized(filepath.Join(dir, "raft"))
+// stopped reads a data directory without changing it. It refuses one without a store, and one whose store the agent
+// will replace at its next start.
+func stopped(c config.Config) (*membership.Self, error) {
+	self, err := membership.Look(c)
+	if err != nil {
+		return nil, err
+	}
+	replaced, err := replacesStore(self)
 	if err != nil {
 		return nil, recoverError(err)
 	}
-	if !there {
-		return nil, api.Errorf(api.CodeNotFound, "%s contains no cluster state", dir).WithHint("give the node's data directory with --data-dir")
+	if replaced {
+		return nil, api.Errorf(api.CodeConflict, "this node has begun to replace its store, for a restore or to rejoin its cluster").
+			WithHint("let the agent finish that: " + hint.Start(hint.Agent).Quoted())
 	}
-	return Load(membership.Options{Config: c, Logger: slog.New(slog.DiscardHandler)}, nil)
+	there, err := raftstore.Initialized(self.RaftDir())
+	if err != nil || there {
+		return self, recoverError(err)
+	}
+	if damage := self.Identity().Damaged; damage != nil {
+		return nil, recoverError(fmt.Errorf("%w, and was set aside as raft.damaged-%s", raftstore.ErrCorrupt, damage.Suffix))
+	}
+	return nil, api.Errorf(api.CodeNotFound, "%s contains no cluster state", c.DataDir).WithHint("give the node's data directory with --data-dir")
 }
 
-func (l *Local) describeRecovery(s raftstore.Survivor) api.Recovery {
+// replacesStore reports whether Load would install a restored store, or move the store aside for a rejoin.
+func replacesStore(self *membership.Self) (bool, error) {
+	exists := func(name string) bool {
+		_, err := os.Lstat(self.Path(name))
+		return err == nil
+	}
+	rejoin, err := readMarker(self.Path(rejoinFile))
+	return exists(stagedDir) || rejoin != nil && !exists(rejoin.Aside), err
+}
+
+func describeRecovery(self *membership.Self, s raftstore.Survivor) api.Recovery {
 	return api.Recovery{
-		Cluster: s.Cluster, Node: l.self.Identity().Name, Term: s.LastTerm, Index: s.LastIndex,
+		Cluster: s.Cluster, Node: self.Identity().Name, Term: s.LastTerm, Index: s.LastIndex,
 		Servers: s.Servers, Voters: s.Voters, Generation: s.Generation,
 	}
 }
