@@ -1,5 +1,5 @@
 // Package lan finds out whether an IPv4 address is on a link of this host, and whether a device answers there. It
-// sends only ARP requests.
+// also refreshes the neighbour entry of a next hop. It sends only ARP requests.
 //
 // The package runs in the agent. Start reading at lan_linux.go.
 package lan
