@@ -23,22 +23,6 @@ func (m *machine) cloneOf(original *machine) {
 	m.host.Run(m.t, "cp", "-a", filepath.Join(original.dir, "data"), filepath.Join(m.dir, "data"))
 }
 
-// awaitFence waits until the agent has ended as a duplicate, and returns the end of its log.
-func (m *machine) awaitFence() string {
-	m.t.Helper()
-	m.eventually("the agent ends", func() error {
-		if len(m.ended) == 0 {
-			return errorText("the agent runs")
-		}
-		return nil
-	})
-	err := m.stopAgent(syscall.SIGTERM)
-	if err == nil || !strings.Contains(m.tail(), "another machine runs with this node's identity") {
-		m.t.Fatalf("the agent has ended with %v:\n%s", err, m.tail())
-	}
-	return m.tail()
-}
-
 func (m *machine) tunnelPeers() (count int) {
 	m.t.Helper()
 	err := m.host.Do(func() error {
@@ -110,6 +94,28 @@ func TestCloneBootsFirst(t *testing.T) {
 	original.startAgent()
 	original.awaitReady()
 	server.awaitPacket("web", original.serve("db").Address)
+}
+
+// TestOnlyWorkerSeesClone: the only control node and its clone have one IP address, so they cannot reach each other. A
+// worker carries the original's proof to the clone.
+func TestOnlyWorkerSeesClone(t *testing.T) {
+	t.Parallel()
+	in := newInternet(t)
+	site := in.newSite(10)
+	server, worker := in.newMachine(nodeOptions{}).atSite(site, 11), in.newMachine(nodeOptions{}).atSite(site, 12)
+	server.startAgent("--init")
+	server.awaitReady()
+	worker.startAgent()
+	worker.cli("cluster", "join", site.prefix+".11", "--token-file", writeConfig(t, server.token("--role", "node")))
+	worker.awaitReady()
+	worker.serve("app")
+
+	// Both copies lead for some seconds, so the worker may receive entries that the original lacks.
+	server.mayLog, worker.mayLog = "level=ERROR", "level=ERROR"
+	server.fenceClone(site, 11)
+	web := server.serve("web")
+	server.leased(web)
+	worker.awaitPacket("app", web.Address)
 }
 
 // TestReinstalledMachineStaysDead: a fresh installation at a member's address answers at the agent's port, but revives

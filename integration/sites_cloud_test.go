@@ -34,7 +34,7 @@ func (n *node) asks(other *machine) {
 }
 
 // TestFirstNodeBehindNAT: the first node's public address is on no interface, and its NAT has no
-// hairpin. Machines join from outside and from its private network.
+// hairpin. Machines join from outside and from its private network. There, a member outlives a clone at its own address.
 func TestFirstNodeBehindNAT(t *testing.T) {
 	t.Parallel()
 	in := newInternet(t)
@@ -63,4 +63,6 @@ func TestFirstNodeBehindNAT(t *testing.T) {
 	neighbour.takes("direct", server.node)
 	neighbour.serve("web")
 	home.asks(neighbour)
+
+	neighbour.outlivesClone(cloud, 13, server, "192.168.1.11")
 }

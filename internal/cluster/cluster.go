@@ -123,6 +123,7 @@ func (l *Local) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, 
 	core.Hooks = membership.Hooks{
 		ConfigurePort: func(c *peer.Config) {
 			m.discovery.ConfigurePort(c)
+			c.OnSlowDial = m.duplicates.ObserveSlowDial
 			c.OnSighting = m.duplicates.Observe
 		},
 		Routers: m.feed.Routers, Admit: m.Watcher.Admit, Verify: m.Watcher.Verify, OnNewGeneration: l.Recovery.SaveHoldings,

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -85,9 +86,19 @@ type bareAgent struct {
 	*peer.Port
 	sighted  chan peer.Sighting // the first handshake
 	reported chan struct{}
+	proven   atomic.Bool // a report has carried a valid proof
 }
 
+// startBareAgent starts a bareAgent that greets s.
 func (s *served) startBareAgent(t *testing.T, id ipam.NodeID, role ipam.Role, generation uint64) *bareAgent {
+	t.Helper()
+	b := s.newBareAgent(t, id, role, generation, peer.NewStart())
+	noError(t, b.Reaches(t.Context(), s.Identity().ID, s.address))
+	return b
+}
+
+// newBareAgent starts a bareAgent in the cluster of s. A server gets the CA's key.
+func (s *served) newBareAgent(t *testing.T, id ipam.NodeID, role ipam.Role, generation uint64, start peer.Start) *bareAgent {
 	t.Helper()
 	identity := pki.Identity{Cluster: lone.Cluster, Node: id, Name: "bare", Role: role}
 	store, err := pki.Open(t.TempDir()+"/tls", pki.Options{})
@@ -99,12 +110,18 @@ func (s *served) startBareAgent(t *testing.T, id ipam.NodeID, role ipam.Role, ge
 	roots, err := pki.ParseCerts(s.ca.CertPEM())
 	noError(t, err)
 	noError(t, store.Install(der, roots))
+	if role == ipam.RoleServer {
+		noError(t, store.SaveCA(s.ca))
+	}
 
 	b := &bareAgent{sighted: make(chan peer.Sighting, 1), reported: make(chan struct{}, 1)}
 	b.Port, err = peer.New(peer.Config{
-		Listen: netip.MustParseAddrPort("127.0.0.1:0"), TLS: store, Start: peer.NewStart(),
+		Listen: netip.MustParseAddrPort("127.0.0.1:0"), TLS: store, Start: start,
 		Generation: func() uint64 { return generation }, Own: func() []string { return []string{b.Advertise().String()} },
 		OnSighting: func(seen peer.Sighting) {
+			if seen.CopyProven {
+				b.proven.Store(true)
+			}
 			if len(seen.OlderCopy) > 0 {
 				chans.Notify(b.reported)
 			}
@@ -117,22 +134,23 @@ func (s *served) startBareAgent(t *testing.T, id ipam.NodeID, role ipam.Role, ge
 	noError(t, err)
 	b.HandleAPI(http.NotFoundHandler())
 	go func() { _ = b.Run(t.Context()) }() // Run always returns nil.
-	noError(t, b.Reaches(t.Context(), s.Identity().ID, s.address))
 	return b
 }
 
-// TestThirdNodeReportsCopy: a node that sees both copies tells the later one. A later generation is no copy.
+// TestThirdNodeReportsCopy: a node that sees both copies tells the later one, with the older one's proof. A later
+// generation is no copy.
 func TestThirdNodeReportsCopy(t *testing.T) {
 	t.Parallel()
 	a := serveNode(t, "a", nil)
 	id, generation := ipam.NodeID(membership.RandomID()), a.p.Greeting()
-	first := a.startBareAgent(t, id, ipam.RoleNode, generation)
-	restored := a.startBareAgent(t, id, ipam.RoleNode, generation+1)
+	first := a.startBareAgent(t, id, ipam.RoleServer, generation)
+	restored := a.startBareAgent(t, id, ipam.RoleServer, generation+1)
 	time.Sleep(2 * time.Millisecond) // Starts are ordered to the millisecond.
-	later := a.startBareAgent(t, id, ipam.RoleNode, generation)
+	later := a.startBareAgent(t, id, ipam.RoleServer, generation)
 	for range 2 { // The second report proves that a whole comparison has ended.
 		a.await(t, "a report", func() bool { return chans.Closed(later.reported) })
 	}
+	a.await(t, "a report with a proof", later.proven.Load)
 	if len(first.reported)+len(restored.reported) > 0 {
 		t.Errorf("reports: %d to the first copy, %d to the restored one", len(first.reported), len(restored.reported))
 	}
@@ -157,10 +175,27 @@ func TestOnlyControlNodeIsBelieved(t *testing.T) {
 
 	worker := b.startBareAgent(t, ipam.NodeID(membership.RandomID()), ipam.RoleNode, a.p.Greeting())
 	victim := <-worker.sighted
-	noError(t, worker.ReportCopy(t.Context(), victim, alleged))
+	noError(t, worker.ReportCopy(t.Context(), victim, alleged, strings.Repeat("0", 32)))
 	b.await(t, "a call to the alleged copy", func() bool { return chans.Closed(verified) })
 	noError(t, b.running.Err())
 
-	_ = a.p.Port.ReportCopy(t.Context(), victim, alleged) // The fenced node may end before it answers.
+	_ = a.p.Port.ReportCopy(t.Context(), victim, alleged, "") // The fenced node may end before it answers.
 	b.awaitFence(t)
+}
+
+// TestWorkerCarriesProof: a worker's report fences a control node if the older copy has issued a proof. The report names
+// the later copy's own address, as it does for two copies at one IP address.
+func TestWorkerCarriesProof(t *testing.T) {
+	t.Parallel()
+	earlier := peer.NewStart()
+	time.Sleep(2 * time.Millisecond) // Starts are ordered to the millisecond.
+	a := serveNode(t, "a", nil)
+	older := a.newBareAgent(t, a.Identity().ID, ipam.RoleServer, a.p.Greeting(), earlier)
+	worker := a.startBareAgent(t, ipam.NodeID(membership.RandomID()), ipam.RoleNode, a.p.Greeting())
+	later := <-worker.sighted
+
+	proof, err := worker.Revisit(t.Context(), older.OwnSighting(), later.Start)
+	noError(t, err)
+	_ = worker.ReportCopy(t.Context(), later, later, proof) // The fenced node may end before it answers.
+	a.awaitFence(t)
 }

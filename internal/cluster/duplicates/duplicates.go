@@ -1,9 +1,11 @@
 // Package duplicates detects two running copies of one node, such as a virtual machine and its clone, and fences the
 // copy that has started later.
 //
-// Every handshake shows the peer's start value. A second value for one node usually means a restart, so the Detector
-// greets both starts again, and acts only if both answer. A node that meets its own identity takes the same steps. The
-// Detector sends nothing while each node has one value.
+// Every handshake shows the peer's start value. Two values of one node that alternate, as in A, B, A, B, prove two running
+// copies. A second value usually means a restart, so the Detector greets both starts again, and then only one answers.
+// Copies at one IP address never answer at the same time; their values alternate as the peers' ARP entries change.
+//
+// A node that meets its own identity takes the same steps. The Detector sends nothing while each node has one value.
 //
 // The package runs in the agent. Start reading at duplicates.go.
 package duplicates
@@ -11,7 +13,6 @@ package duplicates
 import (
 	"context"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,14 +20,15 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/linux/lan"
 	"stellar.io/stellar/ipam"
 )
 
 const (
-	// maxStarts bounds the starts that are remembered for one node. The earliest sighting is dropped first.
-	maxStarts = 4
 	// firstRetry and lastRetry bound the pause between two comparisons of a node that still has several starts.
 	firstRetry, lastRetry = time.Second, time.Minute
+	// maxSlowDials bounds the addresses whose next hops wait for a probe.
+	maxSlowDials = 16
 	// formerAddressTimeout bounds the call that RefuseAtStart makes to this node's former address.
 	formerAddressTimeout = 2 * time.Second
 )
@@ -35,19 +37,22 @@ const (
 type Detector struct {
 	member  *membership.Member
 	self    ipam.NodeID
-	wake    chan struct{}      // signalled when a node has a new start
+	wake    chan struct{}      // signalled when a node becomes pending
 	reports chan peer.Sighting // the sightings whose OlderCopy is set
+	slow    chan netip.Addr    // the addresses that have not answered a dial
 
-	mu        sync.Mutex                      // guards what follows
-	starts    map[ipam.NodeID][]peer.Sighting // in the order of their first sighting; without this agent's own start
-	comparing map[ipam.NodeID]chan struct{}   // wakes the goroutine that runs resolve for a node
+	mu        sync.Mutex // guards what follows, and the histories' content
+	histories map[ipam.NodeID]*history
+	pending   map[ipam.NodeID]bool          // the nodes of which a start has appeared since their last comparison
+	comparing map[ipam.NodeID]chan struct{} // wakes the goroutine that runs resolve for a node
 }
 
 // New returns a Detector for m. It may be called before m is open.
 func New(m *membership.Member) *Detector {
 	return &Detector{
 		member: m, self: m.Identity().ID, wake: make(chan struct{}, 1), reports: make(chan peer.Sighting, maxStarts),
-		starts: map[ipam.NodeID][]peer.Sighting{}, comparing: map[ipam.NodeID]chan struct{}{},
+		slow:      make(chan netip.Addr, maxSlowDials),
+		histories: map[ipam.NodeID]*history{}, pending: map[ipam.NodeID]bool{}, comparing: map[ipam.NodeID]chan struct{}{},
 	}
 }
 
@@ -77,24 +82,42 @@ func (d *Detector) Observe(s peer.Sighting) {
 		default: // The reporting node repeats its report while both copies answer.
 		}
 	}
-	if s.Start.Value.IsZero() || s.Start.Value == d.member.Start().Value {
+	if s.Start.Value.IsZero() || d.isOwn(s) {
 		return
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	starts := d.starts[s.Node]
-	if i := slices.IndexFunc(starts, sameStart(s)); i >= 0 {
-		starts[i] = s
-		return
+	d.record(s)
+	if s.Node == d.self {
+		d.record(d.member.Port.OwnSighting()) // This agent runs between any two sightings of its copy.
 	}
-	starts = append(starts, s)
-	d.starts[s.Node] = starts[max(0, len(starts)-maxStarts):]
-	chans.Notify(d.wake)
-	chans.Notify(d.comparing[s.Node])
 }
 
-func sameStart(s peer.Sighting) func(peer.Sighting) bool {
-	return func(other peer.Sighting) bool { return other.Start.Value == s.Start.Value }
+// ObserveSlowDial implements peer.Config.OnSlowDial. The answer may have gone to a copy at this node's IP address, so Run
+// sends the next hop an ARP request, which directs its answers to this machine again. The copies then alternate within
+// seconds, and the remaining copy is reachable soon after the fence.
+func (d *Detector) ObserveSlowDial(addr netip.Addr) {
+	select {
+	case d.slow <- addr:
+	default: // The next dial is slow too.
+	}
+}
+
+func (d *Detector) isOwn(s peer.Sighting) bool { return s.Start.Value == d.member.Start().Value }
+
+// record adds a sighting to its node's history, and requests a comparison if one of several starts has appeared.
+func (d *Detector) record(s peer.Sighting) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	h := d.histories[s.Node]
+	if h == nil {
+		h = &history{}
+		d.histories[s.Node] = h
+	}
+	appeared := h.add(s)
+	if appeared && len(h.starts) > 1 {
+		d.pending[s.Node] = true
+		chans.Notify(d.wake)
+		chans.Notify(d.comparing[s.Node])
+	}
 }
 
 // Run compares the starts of each node that has several, until ctx ends. If this node is the later copy, Run returns an
@@ -109,11 +132,15 @@ func (d *Detector) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-d.wake:
-			for id, newStart := range d.beginComparisons() {
-				tasks.Go(func() { d.resolve(ctx, id, newStart) })
+			for id, appeared := range d.beginComparisons() {
+				tasks.Go(func() { d.resolve(ctx, id, appeared) })
+			}
+		case addr := <-d.slow:
+			if err := lan.ProbeNextHop(addr); err != nil {
+				d.member.Logger().Debug("cannot probe the next hop of a silent peer", "err", err)
 			}
 		case report := <-d.reports:
-			if d.trusts(report.Peer) {
+			if report.CopyProven || d.trusts(report.Peer) {
 				return d.fence(describe(report.OlderCopy))
 			}
 			for _, at := range report.OlderCopy {

@@ -3,6 +3,7 @@ package membership
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"stellar.io/stellar/internal/base/hint"
 )
@@ -20,11 +21,22 @@ type Duplicate struct {
 	There string `json:"there"`
 }
 
+// sharesAddress reports whether both copies have published the same address, which comes first in each description.
+func (d Duplicate) sharesAddress() bool {
+	here, _, _ := strings.Cut(d.Here, " ")
+	there, _, _ := strings.Cut(d.There, " ")
+	return here == there
+}
+
 // duplicateError explains the fence. Nothing shows which machine is the clone, so the message leaves that open.
 func (id Identity) duplicateError() error {
+	newNode := "to make this machine a new node"
+	if id.Duplicate.sharesAddress() {
+		newNode += ", first give it an IP address that no other machine on its network has, then"
+	}
 	return fmt.Errorf("%w: node %s (%s) has run at %s and, on this machine, at %s; this machine is fenced, because its agent started later; "+
-		"to make this machine a new node: %s; to keep it as %s, first switch the other machine off permanently, then: %s",
-		ErrDuplicate, id.Name, id.ID.Short(), id.Duplicate.There, id.Duplicate.Here, resetCommand, id.Name, sameMachineCommand)
+		"%s: %s; to keep it as %s, first switch the other machine off permanently, then: %s",
+		ErrDuplicate, id.Name, id.ID.Short(), id.Duplicate.There, id.Duplicate.Here, newNode, resetCommand, id.Name, sameMachineCommand)
 }
 
 // FenceDuplicate stores the fence in the identity file. It always returns an error that matches ErrDuplicate, with which

@@ -48,8 +48,8 @@ func (p *Port) serve(raw net.Conn) {
 
 // welcome does the handshake and the greetings.
 func (p *Port) welcome(raw net.Conn) (*conn, error) {
-	deadline := time.Now().Add(p.cfg.HandshakeTimeout)
-	if err := raw.SetDeadline(deadline); err != nil {
+	began := time.Now()
+	if err := raw.SetDeadline(began.Add(p.cfg.HandshakeTimeout)); err != nil {
 		return nil, err
 	}
 	turn := &turn{Conn: raw, turns: p.turns}
@@ -73,8 +73,10 @@ func (p *Port) welcome(raw net.Conn) (*conn, error) {
 	if err != nil {
 		answer.reason = err.Error()
 	} else if peer.Protocol != Join {
-		c.onward, answer.reason = said.target, p.ownAddresses(raw).encode()
-		p.learn(c, said)
+		own := p.ownAddresses(raw)
+		own.copyProof = p.proveCopy(said.laterCopy)
+		c.onward, answer.reason = said.target, own.encode()
+		p.learn(c, said, began)
 		p.probeStale(c)
 		p.renewOffers(c)
 	}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strconv"
+	"time"
 
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
@@ -33,6 +34,10 @@ type addresses struct {
 	// copyOf and copyAt report a copy of the recipient: they are the recipient's start value and the copy's addresses.
 	copyOf string
 	copyAt []string
+	// laterCopy asks the recipient for a proof against another start of its node. copyProof is the answer, or a part of a
+	// report. See Port.proveCopy.
+	laterCopy Start
+	copyProof string
 }
 
 func (a addresses) encode() string {
@@ -50,6 +55,12 @@ func (a addresses) encode() string {
 	if len(a.copyAt) > 0 {
 		v["copy-of"], v["copy-at"] = []string{a.copyOf}, a.copyAt
 	}
+	if !a.laterCopy.Value.IsZero() {
+		v.Set("copy-later", a.laterCopy.encode())
+	}
+	if a.copyProof != "" {
+		v.Set("copy-proof", a.copyProof)
+	}
 	if a.target != "" {
 		v.Set("node", string(a.target))
 	}
@@ -60,6 +71,7 @@ func (a addresses) encode() string {
 func parseAddresses(text string) addresses {
 	v, _ := url.ParseQuery(text)
 	a := addresses{own: v["own"], target: ipam.NodeID(v.Get("node")), start: parseStart(v.Get("agent")), copyOf: v.Get("copy-of"), copyAt: v["copy-at"]}
+	a.laterCopy, a.copyProof = parseStart(v.Get("copy-later")), v.Get("copy-proof")
 	if port, err := strconv.ParseUint(v.Get("port"), 10, 16); err == nil {
 		a.port = uint16(port)
 	}
@@ -78,9 +90,10 @@ func (p *Port) ownAddresses(raw net.Conn) addresses {
 	return a
 }
 
-// learn records the addresses from an admitted peer's greeting, and reports the sighting.
-func (p *Port) learn(c *conn, said addresses) {
-	p.cfg.OnSighting(p.sightingOf(c, said))
+// learn records the addresses from an admitted peer's greeting, and reports the sighting. The handshake has begun at
+// the given time.
+func (p *Port) learn(c *conn, said addresses, began time.Time) {
+	p.cfg.OnSighting(p.sightingOf(c, said, began))
 	id := c.peer.Node
 	if p.cfg.Candidates == nil || p.isSelf(id) {
 		return

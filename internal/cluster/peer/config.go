@@ -81,6 +81,8 @@ type Config struct {
 	OnDialled func(netip.AddrPort)
 	// OnSighting is told of each admitted handshake with a member.
 	OnSighting func(Sighting)
+	// OnSlowDial is told of each IP address that has not answered a TCP dial before its first retransmission.
+	OnSlowDial func(netip.Addr)
 	// Resolve looks up a candidate that is a name.
 	Resolve func(ctx context.Context, candidate string) ([]netip.AddrPort, error)
 
@@ -113,6 +115,7 @@ func DefaultConfig() Config {
 		OnObserved:       func(ipam.NodeID, netip.Addr) {},
 		OnDialled:        func(netip.AddrPort) {},
 		OnSighting:       func(Sighting) {},
+		OnSlowDial:       func(netip.Addr) {},
 		Resolve:          candidates.Resolve,
 		HandshakeTimeout: 5 * time.Second,
 		MaxPending:       256,

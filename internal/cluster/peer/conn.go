@@ -24,8 +24,9 @@ type conn struct {
 	maxAge   time.Duration // inbound: from then on it is to end
 	life     *time.Timer   // kills it; nil: never
 
-	head   []byte      // read already, for the next Read
-	onward ipam.NodeID // inbound, for Relay: the node to which it is to lead
+	head      []byte      // read already, for the next Read
+	onward    ipam.NodeID // inbound, for Relay: the node to which it is to lead
+	copyProof string      // outbound: from the peer's greeting; see Port.Revisit
 
 	registry *registry
 	once     sync.Once

@@ -17,6 +17,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
+// slowDial is the delay of Config.OnSlowDial. The kernel retransmits a SYN after one second.
+const slowDial = 500 * time.Millisecond
+
 // target describes the node and the protocol to dial.
 type target struct {
 	proto Protocol
@@ -28,6 +31,8 @@ type target struct {
 
 	start     StartValue       // if not zero, only this start of the node may answer
 	olderCopy []netip.AddrPort // reported to that start; see Port.ReportCopy
+	copyProof string           // sent with that report
+	laterCopy Start            // the start against which a proof is requested; see Port.Revisit
 }
 
 // dial connects to the node whose ID is expect. It tries these paths:
@@ -123,7 +128,9 @@ func (p *Port) attempt(t target, address string, all, listed []string) candidate
 	record := p.cfg.Candidates != nil && all != nil
 	at := func(address string) candidates.Attempt {
 		return func(ctx context.Context, connected func()) (net.Conn, error) {
+			slow := time.AfterFunc(slowDial, func() { p.reportSlowDial(address) })
 			raw, err := dialTCP(ctx, address)
+			slow.Stop()
 			if err != nil {
 				return nil, fmt.Errorf("dial %s: %w", address, err)
 			}
@@ -165,8 +172,15 @@ func (p *Port) attempt(t target, address string, all, listed []string) candidate
 	}
 }
 
+func (p *Port) reportSlowDial(address string) {
+	if at, err := netip.ParseAddrPort(address); err == nil {
+		p.cfg.OnSlowDial(at.Addr())
+	}
+}
+
 // handshake performs the client side of the handshake on raw, and closes raw if it fails.
 func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, error) {
+	began := time.Now()
 	peer := Peer{Protocol: to.proto}
 	cfg := clientTLS(to.proto, func(cs tls.ConnectionState) (err error) {
 		if peer.Identity, err = p.cfg.TLS.VerifyServer(cs); err != nil || to.anyMember {
@@ -177,6 +191,7 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, e
 	cfg.GetClientCertificate = p.cfg.TLS.GetClientCertificate
 	own := p.ownAddresses(raw)
 	own.target, own.copyOf = to.onward, to.start.String()
+	own.copyProof, own.laterCopy = to.copyProof, to.laterCopy
 	for _, at := range to.olderCopy {
 		own.copyAt = append(own.copyAt, at.String())
 	}
@@ -187,6 +202,7 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, e
 	said := parseAddresses(answer.reason)
 	peer.Start = said.start
 	c := newConn(t, raw, peer, p.registry)
+	c.copyProof = said.copyProof
 	if _, err := p.registry.add(c); err != nil {
 		_ = raw.Close()
 		return nil, err
@@ -196,7 +212,7 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, e
 		c.kill()
 		return nil, fmt.Errorf("node %s is %w: %w", peer.Identity, errNotAdmitted, err)
 	}
-	p.learn(c, said)
+	p.learn(c, said, began)
 	if !to.start.IsZero() && to.start != peer.Start.Value {
 		_ = c.Close()
 		return nil, errOtherStart

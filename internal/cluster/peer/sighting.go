@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"stellar.io/stellar/internal/cluster/candidates"
 )
@@ -26,23 +27,28 @@ type Sighting struct {
 	// OlderCopy is empty unless the agent reports that a copy of this node has run longer than this node. It then holds
 	// that copy's addresses. See Port.ReportCopy.
 	OlderCopy []netip.AddrPort
+	// CopyProven is true if the report carries a valid proof from the older copy itself.
+	CopyProven bool
+	// Earliest and Latest are the beginning and the end of the handshake. The agent has run at some moment between them.
+	Earliest, Latest time.Time
 }
 
 // OwnSighting describes this node as its greetings do.
 func (p *Port) OwnSighting() Sighting {
 	id, _ := p.cfg.TLS.Identity()
-	return Sighting{Peer: Peer{Identity: id, Generation: p.cfg.Generation(), Start: p.cfg.Start}, Addresses: parseIPPorts(p.cfg.Own())}
+	own, now := Peer{Identity: id, Generation: p.cfg.Generation(), Start: p.cfg.Start}, time.Now()
+	return Sighting{Peer: own, Addresses: parseIPPorts(p.cfg.Own()), Earliest: now, Latest: now}
 }
 
-// sightingOf returns what an admitted connection shows of its peer.
-func (p *Port) sightingOf(c *conn, said addresses) Sighting {
+// sightingOf returns what an admitted connection shows of its peer. Its handshake has begun at the given time.
+func (p *Port) sightingOf(c *conn, said addresses, began time.Time) Sighting {
 	seenAt := remoteAddr(c.raw)
 	if c.peer.Inbound {
 		seenAt = netip.AddrPortFrom(seenAt.Addr(), said.port)
 	}
-	s := Sighting{Peer: c.peer, Addresses: parseIPPorts(slices.Concat(said.own, []string{seenAt.String()}))}
+	s := Sighting{Peer: c.peer, Addresses: parseIPPorts(slices.Concat(said.own, []string{seenAt.String()})), Earliest: began, Latest: time.Now()}
 	if c.peer.Inbound && said.copyOf == p.cfg.Start.Value.String() {
-		s.OlderCopy = parseIPPorts(said.copyAt)
+		s.OlderCopy, s.CopyProven = parseIPPorts(said.copyAt), p.verifyCopy(said.copyProof)
 	}
 	return s
 }
@@ -59,18 +65,23 @@ func parseIPPorts(list []string) (parsed []netip.AddrPort) {
 	return parsed[:min(len(parsed), maxSightingAddresses)]
 }
 
-// Revisit makes a new handshake with the agent of an earlier sighting, and returns the sighting with that agent's
-// present uptime and generation. It fails if the agent has stopped, even if another start of the node answers.
-func (p *Port) Revisit(ctx context.Context, s Sighting) (Sighting, error) {
-	var err error
-	s.Peer, err = p.greetStart(ctx, s, nil)
-	return s, err
+// Revisit makes a new handshake with the agent of an earlier sighting. It fails if the agent has stopped, even if another
+// start of the node answers.
+//
+// Unless later is zero, Revisit asks the agent for a proof that it runs beside that start, which ReportCopy can deliver.
+// The proof is empty if the agent gives none.
+func (p *Port) Revisit(ctx context.Context, s Sighting, later Start) (proof string, err error) {
+	c, err := p.greetStart(ctx, s, target{laterCopy: later})
+	if err != nil {
+		return "", err
+	}
+	return c.copyProof, nil
 }
 
 // ReportCopy tells the agent of one sighting that the agent of another has the same identity and has run longer. No
-// other start of the node takes notice of the report.
-func (p *Port) ReportCopy(ctx context.Context, to, older Sighting) error {
-	_, err := p.greetStart(ctx, to, older.Addresses)
+// other start of the node takes notice of the report. The proof may be empty.
+func (p *Port) ReportCopy(ctx context.Context, to, older Sighting, proof string) error {
+	_, err := p.greetStart(ctx, to, target{olderCopy: older.Addresses, copyProof: proof})
 	return err
 }
 
@@ -85,9 +96,9 @@ func (s Sighting) owns(c *conn) bool {
 }
 
 // greetStart exchanges greetings with the agent of a sighting. It tries a connection that the agent has offered from
-// behind its NAT, and then the agent's addresses.
-func (p *Port) greetStart(ctx context.Context, s Sighting, olderCopy []netip.AddrPort) (Peer, error) {
-	t := target{proto: API, node: s.Node, start: s.Start.Value, olderCopy: olderCopy}
+// behind its NAT, and then the agent's addresses. The connection that it returns is closed.
+func (p *Port) greetStart(ctx context.Context, s Sighting, t target) (*conn, error) {
+	t.proto, t.node, t.start = API, s.Node, s.Start.Value
 	var attempts []candidates.Attempt
 	if offered := p.back.take(s.Node, s.owns); offered != nil {
 		defer offered.kill()
@@ -98,8 +109,8 @@ func (p *Port) greetStart(ctx context.Context, s Sighting, olderCopy []netip.Add
 	}
 	made, err := p.race(ctx, attempts)
 	if err != nil {
-		return s.Peer, err
+		return nil, err
 	}
 	_ = made.Close() // The greetings are complete.
-	return made.(*conn).peer, nil
+	return made.(*conn), nil
 }

@@ -43,10 +43,21 @@ func (s Start) Before(other Start) bool {
 	if lead := other.began.Sub(s.began); lead.Abs() > uptimeError {
 		return lead > 0
 	}
+	return s.beforeByClock(other)
+}
+
+// beforeByClock orders two starts by their agents' own clocks, and then by their values.
+func (s Start) beforeByClock(other Start) bool {
 	if s.clock != other.clock {
 		return s.clock < other.clock
 	}
 	return s.Value.String() < other.Value.String()
+}
+
+// ResumedSince reports whether the agent's uptime has not advanced as this node's clock has, since an earlier greeting of
+// the same start. That happens when a virtual machine is paused, or resumed from a snapshot.
+func (s Start) ResumedSince(earlier Start) bool {
+	return s.began.Sub(earlier.began).Abs() > uptimeError
 }
 
 // encode returns the value, the present uptime and the clock, for a greeting.

@@ -56,21 +56,21 @@ func TestRevisitReachesOneStart(t *testing.T) {
 	}
 	for _, s := range sightings {
 		waitFor(t, "the copy answers", func() bool {
-			again, err := server.Revisit(t.Context(), s)
-			return err == nil && again.Start.Value == s.Start.Value
+			_, err := server.Revisit(t.Context(), s, Start{})
+			return err == nil
 		})
 	}
 
 	older := sightings[0]
 	older.Addresses = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.2:9640")}
-	waitFor(t, "the report arrives", func() bool { return server.ReportCopy(t.Context(), sightings[1], older) == nil })
+	waitFor(t, "the report arrives", func() bool { return server.ReportCopy(t.Context(), sightings[1], older, "") == nil })
 	if got := <-reports[1]; !slices.Equal(got, older.Addresses) || len(reports[0]) > 0 {
 		t.Errorf("the later copy has the report %v, and the older copy has %d reports", got, len(reports[0]))
 	}
 
 	ended := Sighting{Peer: Peer{Identity: member(1), Start: NewStart()}, Addresses: []netip.AddrPort{server.Advertise()}}
 	caller := start(t, Config{TLS: newStore(t, ca, member(3))})
-	if _, err := caller.Revisit(t.Context(), ended); !errors.Is(err, errOtherStart) || caller.Connected(ended) {
+	if _, err := caller.Revisit(t.Context(), ended, Start{}); !errors.Is(err, errOtherStart) || caller.Connected(ended) {
 		t.Errorf("a start that has ended: %v, connected: %t", err, caller.Connected(ended))
 	}
 }
