@@ -48,9 +48,11 @@ func (m *merger) choose(k SubnetKey) (Subnet, side, error) {
 	case l.State == 0:
 	case b.State == 0, order > 0:
 		sub, from = l, fromLive
-	case order == 0 && l.Node != b.Node:
+	case order == 0 && l.Node != b.Node && m.isRemoved(b.Node): // See State.Succeed.
+		sub, from = l, fromLive
+	case order == 0 && l.Node != b.Node && !m.isRemoved(l.Node):
 		return sub, from, fmt.Errorf("%w: %s at %s has two holders", ErrSnapshotCluster, k, b.Epoch)
-	case order == 0 && l.State > b.State:
+	case order == 0 && l.Node == b.Node && l.State > b.State:
 		sub, from = l, fromLive
 	}
 	if sub.State != Held {
@@ -67,6 +69,11 @@ func (m *merger) choose(k SubnetKey) (Subnet, side, error) {
 		}
 	}
 	return sub, from, nil
+}
+
+func (m *merger) isRemoved(id NodeID) bool {
+	n, _ := m.out.nodes.get(id)
+	return n.Removed
 }
 
 // reserveSystem stores what the mode of a subnet reserves, as old as it is.
