@@ -34,10 +34,17 @@ func (n *node) awaitRestored() {
 	})
 }
 
+// restoredHome is a home with two machines behind a NAT, whose server was restored from a backup.
+type restoredHome struct {
+	server, b, c *machine
+	backup       string            // the file, which does not know c
+	addresses    map[string]string // of the containers "one" on b and "two" on c
+	took         time.Duration     // from the command until the containers had names and routes everywhere
+}
+
 // restoreLostServer loses the only server of a home with two machines, and restores its backup on
-// a fresh machine at the same address. It returns the time from the command until the containers
-// have names and routes everywhere.
-func restoreLostServer(t testing.TB) time.Duration {
+// a fresh machine at the same address.
+func restoreLostServer(t testing.TB) restoredHome {
 	t.Helper()
 	in := newInternet(t)
 	home := in.newSite(10)
@@ -103,10 +110,53 @@ func restoreLostServer(t testing.TB) time.Duration {
 		t.Errorf("members:\n%s", out)
 	}
 	fresh.refuses(7, "already is server a", "cluster", "restore", file)
-	return took
+	return restoredHome{fresh, b, c, file, addresses, took}
+}
+
+// restoreAfterMove moves the cluster to another server, so that the backup's node is removed. That server is lost too,
+// and the old backup is restored on a machine that can dial no survivor.
+func (h restoredHome) restoreAfterMove() {
+	in, b, c := h.server.internet, h.b, h.c
+	next, last := in.newMachine(nodeOptions{}).atPublic(4), in.newMachine(nodeOptions{}).atPublic(5)
+	next.startAgent()
+	next.joinAt(h.server, "192.0.2.1")
+	h.server.cli("cluster", "leave", "--force", "--yes")
+	for _, m := range []*machine{b, c} {
+		m.awaitStatus("follows " + next.name)
+	}
+	sameState(in.t, []*node{next.node, b.node, c.node})
+	h.server.powerOff() // Otherwise it reports its own removal.
+	lost := b.pinging("one", h.addresses["two"])
+
+	last.startAgent()
+	if out := last.cli("cluster", "restore", h.backup, "--wait", "0s"); !strings.Contains(out, "stellar cluster join 192.0.2.5:9640") {
+		in.t.Errorf("the command for the other nodes is not named:\n%s", out)
+	}
+	b.refuses(7, "still runs: "+next.name, "cluster", "join", "192.0.2.5:9640")
+	next.powerOff()
+	b.eventually("b accepts the restored server", func() error {
+		_, err := b.run("cluster", "join", "192.0.2.5:9640")
+		return err
+	})
+	// The reclaim also waits for the lost server, of which b reports. c learns the new address from b.
+	last.awaitStatus("no answer yet from " + next.name + ", which joined after the backup;")
+	c.awaitStatus("follows a")
+	last.cli("cluster", "end-reclaim", "--yes")
+	last.awaitRestored()
+	sameState(in.t, []*node{last.node, b.node, c.node})
+	if out := last.cli("node", "ls", "-o", "name"); out != "a\nb\nc\n" {
+		in.t.Errorf("members:\n%s", out)
+	}
+	four := last.serve("four", "hostname", "four").Address
+	b.asker("one").becomes("four.default.stellar.internal", four)
+	b.awaitPacket("one", four)
+	last.awaitPacket("four", h.addresses["two"])
+	wantNoLoss(in.t, "between survivors, while the server takes a new ID", lost)
 }
 
 func TestClusterBackupRestore(t *testing.T) {
 	t.Parallel()
-	t.Logf("names and routes after %s", restoreLostServer(t).Round(time.Millisecond))
+	home := restoreLostServer(t)
+	t.Logf("names and routes after %s", home.took.Round(time.Millisecond))
+	home.restoreAfterMove()
 }

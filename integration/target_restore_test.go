@@ -9,5 +9,5 @@ import (
 )
 
 func BenchmarkTargetClusterRestore(b *testing.B) {
-	bench.Time(b, "cluster restore → all surviving containers have names and routes", restoreLostServer(b))
+	bench.Time(b, "cluster restore → all surviving containers have names and routes", restoreLostServer(b).took)
 }

@@ -90,6 +90,9 @@ type Claim struct {
 	// UnknownMembers are the names of members that the node knew and the state lacks, with a
 	// space between two. MissingClients are those of such clients.
 	UnknownMembers, MissingClients string
+	// RecipientRemoved is true if the node's state lists the claim's recipient as removed. A recipient that was restored
+	// from a backup then needs a new ID.
+	RecipientRemoved bool
 }
 
 // ClaimAnswer is what became of a claim. When nothing has, for the node that was

@@ -44,6 +44,7 @@ func claimToPB(c Claim) *peerv1.ClaimRequest {
 		Name: c.Name, MachineId: c.MachineID, Address: c.Address, Version: c.Version, Mode: c.Mode.String(),
 		Subnet: prefixText(c.Subnet), EpochGeneration: c.Epoch.Generation, EpochCounter: c.Epoch.Counter, Empty: c.Empty,
 		Pending: c.Pending, Problem: c.Problem, UnknownMembers: c.UnknownMembers, MissingClients: c.MissingClients,
+		RecipientRemoved: c.RecipientRemoved,
 	}
 }
 
@@ -52,6 +53,7 @@ func claimFromPB(m *peerv1.ClaimRequest) (c Claim, err error) {
 		Name: m.GetName(), MachineID: m.GetMachineId(), Address: m.GetAddress(), Version: m.GetVersion(),
 		Epoch: ipam.Epoch{Generation: m.GetEpochGeneration(), Counter: m.GetEpochCounter()}, Empty: m.GetEmpty(),
 		Pending: m.GetPending(), Problem: m.GetProblem(), UnknownMembers: m.GetUnknownMembers(), MissingClients: m.GetMissingClients(),
+		RecipientRemoved: m.GetRecipientRemoved(),
 	}
 	if size := max(len(c.Problem), len(c.UnknownMembers), len(c.MissingClients)); size > MaxClaimText {
 		return c, api.Errorf(api.CodeInvalid, "text in a claim is too long: %d bytes (maximum %d)", size, MaxClaimText)

@@ -182,7 +182,11 @@ func (c *clusterRestore) awaitMembers(ctx context.Context, cl *client.Client, go
 			deadline = time.Now().Add(c.wait)
 		}
 		check, waiting := report.Check(cause.CheckRestore)
-		got.Generation, pending = stats.Generation, check.Reason
+		if check.State == api.Err {
+			problem, fix := check.Parts()
+			return api.Errorf(api.CodeConflict, "%s", problem).WithHint(fix)
+		}
+		got.Node, got.Generation, pending = report.Node, stats.Generation, check.Reason
 		if waiting && time.Now().Before(deadline) {
 			return notYet{pending}
 		}

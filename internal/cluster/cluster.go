@@ -143,7 +143,7 @@ func (l *Local) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, 
 // peerBackend implements peerapi.Backend by embedding the components that serve its RPCs.
 type peerBackend struct {
 	*membership.Member
-	*recovery.Reclaimer
+	*recovery.Watcher
 	*joining.Admitter
 	*discovery.Discovery
 	*routers.Feed
@@ -153,7 +153,7 @@ type peerBackend struct {
 func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handler, hosts peerapi.HostsFunc, containers peerapi.ContainersFunc) {
 	if m.Port != nil {
 		log, gate := logs.Collected(m.Logger()), m.admitter.Gate
-		backend := peerBackend{m.Member, m.Watcher.Reclaimer, m.admitter, m.discovery, m.feed}
+		backend := peerBackend{m.Member, m.Watcher, m.admitter, m.discovery, m.feed}
 		m.HandleAPI(peerapi.Config{
 			Backend: backend, Relay: relay, Hosts: hosts, Containers: containers, Gate: gate, Logger: log,
 			PublicAddresses: exitlock.PublicAddresses,

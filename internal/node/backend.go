@@ -216,6 +216,11 @@ func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, err
 		s.Replace = ""
 	}
 	member := n.current()
+	if member != nil {
+		if err := member.Watcher.CheckJoin(ctx, s.Address); err != nil {
+			return api.Joined{}, err
+		}
+	}
 	out, err := n.local.Join(ctx, s)
 	if err == nil && member != nil {
 		if err := member.CompleteJoin(ctx, &out); err != nil {

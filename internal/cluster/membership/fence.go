@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 )
 
@@ -31,7 +32,22 @@ func (n *Member) Barred() error {
 	if err := n.checkOwnRecord(); err != nil {
 		return fmt.Errorf("%w (end it with `stellar node drain %s --off`)", err, n.id.Name)
 	}
+	if err := n.checkOwnSubnet(); err != nil {
+		return err
+	}
 	return n.contact.expired()
+}
+
+// checkOwnSubnet returns an error if another node has received this node's subnet at a later epoch. That happens to a
+// server that was restored from an old backup.
+func (n *Member) checkOwnSubnet() error {
+	var now ipam.Subnet
+	own := n.Assigned()
+	n.Store.View(func(s *ipam.State) { now, _ = s.Subnet(own.SubnetKey) })
+	if now.State != ipam.Held || now.Node == n.id.ID || now.Epoch.Compare(own.Epoch) <= 0 {
+		return nil
+	}
+	return fmt.Errorf("subnet %s belongs to node %s", own.Prefix, n.NameOf(now.Node))
 }
 
 // CutOff returns why this node is no longer a member, or nil.
@@ -91,6 +107,10 @@ func (n *Member) checkMembership(add AddCheck) {
 			add(cause.CheckMembership, api.Err, err.Error()+": no new endpoints, running containers keep their networks")
 			return
 		}
+	}
+	if err := n.checkOwnSubnet(); err != nil {
+		add(cause.CheckMembership, api.Err, err.Error()+": no new endpoints until this node has another subnet")
+		return
 	}
 	if err := n.checkOwnRecord(); err != nil {
 		add(cause.CheckMembership, api.Warn, err.Error()+": no new endpoints until `stellar node drain "+n.id.Name+" --off`")

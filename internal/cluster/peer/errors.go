@@ -19,6 +19,9 @@ var (
 	ErrNotServer = errors.New("the node that answers is not a server")
 	// ErrGeneration is returned by Admit for the losing side of a restore.
 	ErrGeneration = errors.New("the cluster was restored without this node")
+	// ErrControlNodeLeft is returned by Admit to a node that was restored under a new ID, while a control node of the
+	// cluster can still be reached.
+	ErrControlNodeLeft = errors.New("a control node of the cluster still runs")
 	// ErrTooMany is returned to a machine that opens too many connections at once or too
 	// often, or has asked to join without a right too often.
 	ErrTooMany = errors.New("too many connections or wrong tokens from this address, try again in a minute")
@@ -67,7 +70,7 @@ var codes = [...]struct {
 	{2, pki.ErrNoCertificate}, {3, pki.ErrUntrusted}, {4, pki.ErrOtherCluster}, {5, pki.ErrExpired},
 	{6, pki.ErrNotYetValid}, {7, pki.ErrNoIdentity}, {8, ErrNoRaft}, {9, ipam.ErrNodeRemoved},
 	{10, ErrGeneration}, {11, ErrTooMany}, {12, ErrNotServed}, {13, ErrProtocol}, {14, ipam.ErrNodeNotFound},
-	{15, ipam.ErrMachineMismatch},
+	{15, ipam.ErrMachineMismatch}, {16, ErrControlNodeLeft},
 }
 
 const (

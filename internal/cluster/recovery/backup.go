@@ -36,29 +36,10 @@ func (a Admin) SaveBackup(ctx context.Context, w io.Writer) error {
 	if err := n.CutOff(); err != nil {
 		return api.Errorf(api.CodeConflict, "this node's state is out of date: %w", err).WithHint(backupCommand.On("a voting server").Quoted())
 	}
-	ca, err := n.TLS.CA()
-	if errors.Is(err, pki.ErrNoCA) {
-		return api.Errorf(api.CodeConflict, "%w, which a backup needs", err).
-			WithHint(backupCommand.On(strings.Join(n.Voters(), " or ")).Quoted())
-	}
+	f, err := takeBackup(ctx, n)
 	if err != nil {
 		return err
 	}
-	f := &backup.File{Created: time.Now().UTC().Truncate(time.Second), Node: n.Identity().ID, Former: n.Identity().Former, CACert: ca.CertPEM()}
-	if f.CAKey, err = ca.KeyPEM(); err != nil {
-		return err
-	}
-	if f.TunnelKey, err = os.ReadFile(n.Path(TunnelKeyFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	syncing, cancel := context.WithTimeout(ctx, backupSyncTimeout)
-	defer cancel()
-	f.Stale = n.Store.LinearizableRead(syncing) != nil
-	var snapshot bytes.Buffer
-	if _, err := n.Store.SnapshotSave(ctx, &snapshot); err != nil {
-		return membership.Outcome(err)
-	}
-	f.Snapshot = snapshot.Bytes()
 	if err := f.Write(w); err != nil {
 		return err
 	}
@@ -66,6 +47,34 @@ func (a Admin) SaveBackup(ctx context.Context, w io.Writer) error {
 		n.Logger().Warn("cannot record the backup", "err", err)
 	}
 	return nil
+}
+
+// takeBackup collects a running node's keys and state.
+func takeBackup(ctx context.Context, n *membership.Member) (*backup.File, error) {
+	ca, err := n.TLS.CA()
+	if errors.Is(err, pki.ErrNoCA) {
+		return nil, api.Errorf(api.CodeConflict, "%w, which a backup needs", err).
+			WithHint(backupCommand.On(strings.Join(n.Voters(), " or ")).Quoted())
+	}
+	if err != nil {
+		return nil, err
+	}
+	f := &backup.File{Created: time.Now().UTC().Truncate(time.Second), Node: n.Identity().ID, Former: n.Identity().Former, CACert: ca.CertPEM()}
+	if f.CAKey, err = ca.KeyPEM(); err != nil {
+		return nil, err
+	}
+	if f.TunnelKey, err = os.ReadFile(n.Path(TunnelKeyFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	syncing, cancel := context.WithTimeout(ctx, backupSyncTimeout)
+	defer cancel()
+	f.Stale = n.Store.LinearizableRead(syncing) != nil
+	var snapshot bytes.Buffer
+	if _, err := n.Store.SnapshotSave(ctx, &snapshot); err != nil {
+		return nil, membership.Outcome(err)
+	}
+	f.Snapshot = snapshot.Bytes()
+	return f, nil
 }
 
 // backupRecordFile is the file in the data directory that stores the time of this node's last backup.
@@ -136,6 +145,10 @@ func parseBackup(r io.Reader) (*Backup, error) {
 	if err != nil {
 		return nil, err
 	}
+	return openBackup(f)
+}
+
+func openBackup(f *backup.File) (_ *Backup, err error) {
 	b := &Backup{File: f}
 	b.state, b.Info, err = raftstore.ReadSnapshot(bytes.NewReader(f.Snapshot))
 	if errors.Is(err, ipam.ErrSnapshotVersion) {

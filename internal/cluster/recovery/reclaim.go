@@ -96,8 +96,8 @@ func (c *claims) heard(at membership.Incarnation) map[ipam.NodeID]claimNote {
 	return out
 }
 
-// Claim implements peerapi.Members.
-func (rc *Reclaimer) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.Claim) (peerapi.ClaimAnswer, error) {
+// takeClaim registers a node and its subnet, if this node is the leader.
+func (rc *Reclaimer) takeClaim(ctx context.Context, c peerapi.Caller, claim peerapi.Claim) (peerapi.ClaimAnswer, error) {
 	stats, now := rc.member.Store.QuickStats(), rc.member.Incarnation()
 	out := peerapi.ClaimAnswer{Generation: now.Generation, Life: now.Life, Leader: stats.Leader, LeaderAddress: stats.LeaderAddress}
 	if stats.State != "leader" {
@@ -193,7 +193,7 @@ func (rc *Reclaimer) ownClaim(empty bool) peerapi.Claim {
 	m := rc.member.Registration()
 	c := peerapi.Claim{Name: m.Name, MachineID: m.MachineID, Address: m.Address, Version: string(m.Version), Empty: empty, Pending: true}
 	c.Mode, _ = rc.member.ModeToJoin()
-	if h, ok := rc.member.Remembered(); ok {
+	if h, ok := rc.member.Remembered(); ok && !rc.hasLostSubnet() {
 		c.Subnet, c.Epoch = h.Subnet.Prefix, h.Subnet.Epoch
 	}
 	return c
@@ -257,7 +257,7 @@ func (rc *Reclaimer) sendClaim(ctx context.Context, claim peerapi.Claim) bool {
 	var err error
 	if stats.State == "leader" {
 		own := peerapi.Caller{Node: rc.id.ID, Name: rc.id.Name, Role: api.RoleServer}
-		a, err = rc.Claim(ctx, own, claim)
+		a, err = rc.takeClaim(ctx, own, claim)
 	} else if rc.member.Port != nil {
 		a, err = rc.member.Client(stats.Leader, stats.LeaderAddress).Claim(ctx, claim)
 	}

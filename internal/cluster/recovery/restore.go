@@ -30,8 +30,12 @@ const (
 	stagedDir  = "restore.ready"
 )
 
+// newIDFile is a marker in stagedDir. It says that the restored server has another ID than the backup's server.
+const newIDFile = "new-id"
+
 // RestoreServer turns this machine into the server that made the backup. It only prepares the files, which take effect
-// at the next Load. The server then starts a new generation of the cluster as its only voter.
+// at the next Load. The server then starts a new generation of the cluster as its only voter. It gets a new ID if a
+// member reports that the backup's server was removed; see successor.go.
 //
 // If the cluster still has a leader and force is false, RestoreServer restores nothing and names that leader in its
 // result. An error also leaves the data directory unchanged.
@@ -39,33 +43,46 @@ func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (api.R
 	if err := l.checkRestorable(ctx, b); err != nil {
 		return api.RestoredServer{}, err
 	}
-	dir := l.self.Path(stagingDir)
-	defer func() { _ = os.RemoveAll(dir) }() // the next start removes what is left
-	tls, err := b.stageKeys(dir)
-	if err != nil {
-		return api.RestoredServer{}, stagingError(err)
+	defer l.discardStaging()
+	id := l.identityFrom(b)
+	found, err := l.findSurvivors(ctx, b, id, 0)
+	if err == nil && found.removed {
+		id = successorOf(id)
+		found, err = l.findSurvivors(ctx, b, id, max(found.generation, b.Info.Generation)+1)
 	}
-	found, err := l.findSurvivors(ctx, b, tls)
 	if err != nil {
 		return api.RestoredServer{}, err
 	}
-	out := api.RestoredServer{Cluster: b.Info.Cluster, Node: b.Server.Name, Address: l.self.Advertised().String()}
+	if found.refusal != "" {
+		return api.RestoredServer{}, api.Errorf(api.CodeConflict, "%s", refusedRestore(id.Name, found.refusal)).WithHint(refusedRestoreFix)
+	}
+	out := api.RestoredServer{Cluster: b.Info.Cluster, Node: id.Name, Address: l.self.Advertised().String()}
 	if found.leader != "" && !force {
 		out.Leader = found.leader
 		return out, nil
 	}
-	if out.Generation, err = l.stageServer(ctx, dir, b, found); err == nil {
-		err = ctx.Err()
-	}
-	if err == nil {
-		err = os.Rename(dir, l.self.Path(stagedDir))
-	}
-	if err != nil {
+	if out.Generation, err = l.stageServer(ctx, b, id, found); err != nil {
 		return api.RestoredServer{}, stagingError(err)
 	}
-	out.Warnings = l.restoreWarnings(b)
+	out.Warnings = l.restoreWarnings(b, id)
 	return out, nil
 }
+
+// identityFrom returns the identity of the backup's server on this machine. Its former IDs include those that this data
+// directory has had, because containers may still run here that were attached under them.
+func (l *Local) identityFrom(b *Backup) membership.Identity {
+	former := slices.Clone(b.Former)
+	if l.hasMade(b) {
+		own := l.self.Identity()
+		former = slices.Concat(former, own.Former, []ipam.NodeID{own.ID})
+		slices.Sort(former)
+		former = slices.DeleteFunc(slices.Compact(former), func(id ipam.NodeID) bool { return id == b.Node })
+	}
+	return membership.Identity{ID: b.Node, Name: b.Server.Name, Former: former, Registered: &b.Server.MachineID, Restored: true}
+}
+
+// discardStaging deletes the files of a restore that was not committed. If that fails, the next start deletes them.
+func (l *Local) discardStaging() { _ = os.RemoveAll(l.self.Path(stagingDir)) }
 
 func stagingError(err error) error { return fmt.Errorf("nothing was restored: %w", err) }
 
@@ -93,9 +110,9 @@ func (l *Local) checkRestorable(ctx context.Context, b *Backup) error {
 	if err != nil {
 		return err
 	}
-	own := membership.Identity{Former: append(slices.Clone(b.Former), b.Node)}
+	own := l.identityFrom(b)
 	for _, e := range left {
-		if !own.Was(e.Node) {
+		if e.Node != own.ID.Short() && !own.Was(e.Node) {
 			return e.Refusal()
 		}
 	}
@@ -115,9 +132,9 @@ func (l *Local) clusterSuffix() string {
 	return " of cluster " + l.self.ClusterID()
 }
 
-// stageKeys creates dir and writes the backup's keys into it. It signs a new certificate, because the original
-// certificate may have expired.
-func (b *Backup) stageKeys(dir string) (*pki.Store, error) {
+// stageKeys creates dir and writes the backup's keys into it. It signs a new certificate for id, because the original
+// certificate may have expired. A successor does not get the tunnel key, which the removed machine may still have.
+func (b *Backup) stageKeys(dir string, id membership.Identity) (*pki.Store, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, err
 	}
@@ -125,29 +142,50 @@ func (b *Backup) stageKeys(dir string) (*pki.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := membership.SelfSign(tls, b.ca, pki.Identity{Cluster: b.Info.Cluster, Node: b.Node, Name: b.Server.Name, Role: pki.RoleServer, Raft: true}); err != nil {
+	if err := membership.SelfSign(tls, b.ca, pki.Identity{Cluster: b.Info.Cluster, Node: id.ID, Name: id.Name, Role: pki.RoleServer, Raft: true}); err != nil {
 		return nil, err
 	}
-	if len(b.TunnelKey) == 0 {
-		return tls, nil
+	switch {
+	case id.ID != b.Node:
+		err = atomicfile.Write(filepath.Join(dir, newIDFile), nil, 0o600)
+	case len(b.TunnelKey) > 0:
+		err = atomicfile.Write(filepath.Join(dir, TunnelKeyFile), b.TunnelKey, 0o600)
 	}
-	return tls, atomicfile.Write(filepath.Join(dir, TunnelKeyFile), b.TunnelKey, 0o600)
+	return tls, err
 }
 
-// stageServer writes store and identity into dir, and returns the new generation.
-func (l *Local) stageServer(ctx context.Context, dir string, b *Backup, found survivors) (generation uint64, err error) {
+// stageServer writes the keys, the store and the identity of the restored server, and commits them. It returns the new
+// generation.
+func (l *Local) stageServer(ctx context.Context, b *Backup, id membership.Identity, found survivors) (generation uint64, err error) {
+	dir := l.self.Path(stagingDir)
+	if _, err := b.stageKeys(dir, id); err != nil {
+		return 0, err
+	}
+	record := restoreRecord{Time: time.Now(), Reclaiming: true, Former: found.addresses, NewID: id.ID != b.Node}
 	own, _ := l.self.Remembered()
+	raise := generationAbove(max(found.generation, own.Generation), &generation)
+	merge := func(st, live *ipam.State) (*ipam.State, error) {
+		st, err := raise(st, live)
+		if err == nil && record.NewID {
+			err = st.Succeed(b.Node, id.ID, id.Name)
+		}
+		return st, err
+	}
 	cfg := l.self.StoreConfig()
-	cfg.Dir, cfg.NodeID, cfg.Address = filepath.Join(dir, "raft"), b.Node, peer.RaftAddress(b.Node, l.self.Advertised().String())
-	merge := generationAbove(max(found.generation, own.Generation), &generation)
+	cfg.Dir, cfg.NodeID, cfg.Address = filepath.Join(dir, "raft"), id.ID, peer.RaftAddress(id.ID, l.self.Advertised().String())
 	if err := raftstore.RecoverFromSnapshot(ctx, cfg, b.state, b.Info.Term, raftstore.RecoverOptions{Merge: merge}); err != nil {
 		return 0, err
 	}
-	id := membership.Identity{ID: b.Node, Name: b.Server.Name, Former: b.Former, Registered: &b.Server.MachineID, Restored: true}
 	if _, err := id.Install(dir); err != nil {
 		return 0, err
 	}
-	return generation, atomicfile.WriteJSON(filepath.Join(dir, restoredFile), restoreRecord{Time: time.Now(), Reclaiming: true, Former: found.addresses})
+	if err := atomicfile.WriteJSON(filepath.Join(dir, restoredFile), record); err != nil {
+		return 0, err
+	}
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	return generation, os.Rename(dir, l.self.Path(stagedDir))
 }
 
 // generationAbove returns a Merge callback that starts a new generation with a number greater than floor. The callback
@@ -172,7 +210,7 @@ func generationAbove(floor uint64, generation *uint64) raftstore.Merge {
 	}
 }
 
-func (l *Local) restoreWarnings(b *Backup) (out []string) {
+func (l *Local) restoreWarnings(b *Backup, id membership.Identity) (out []string) {
 	if name := l.self.Config().NodeName; name != "" && name != b.Server.Name {
 		out = append(out, fmt.Sprintf("the configured node name %s is ignored: the server keeps its name, %s", name, b.Server.Name))
 	}
@@ -189,7 +227,12 @@ func (l *Local) restoreWarnings(b *Backup) (out []string) {
 		port = l.self.ListenAddress().Port()
 	}
 	was, now := netip.AddrPortFrom(before.Addr(), facts.Port), netip.AddrPortFrom(l.self.Advertised().Addr(), port)
-	if len(clients) > 0 && was != now {
+	switch {
+	case len(clients) == 0:
+	case id.ID != b.Node:
+		out = append(out, fmt.Sprintf("WireGuard clients (%s) were removed with node %s after the backup; add each again: `stellar client add NAME`",
+			strings.Join(clients, ", "), b.Server.Name))
+	case was != now:
 		out = append(out, fmt.Sprintf("WireGuard clients (%s) still dial %s: if that address does not reach this machine, change Endpoint in their configuration to %s",
 			strings.Join(clients, ", "), was, now))
 	}
@@ -206,6 +249,9 @@ func installRestored(dir string) error {
 		return err
 	}
 	staged := filepath.Join(dir, stagedDir)
+	if err := dropFilesOfFormerID(dir); err != nil {
+		return err
+	}
 	entries, err := os.ReadDir(staged)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -235,4 +281,17 @@ func installRestored(dir string) error {
 		}
 	}
 	return errors.Join(atomicfile.SyncDir(dir), os.Remove(staged), atomicfile.SyncDir(dir))
+}
+
+// dropFilesOfFormerID deletes the journal and the tunnel key if the committed restore has a new ID. The agent then
+// creates a key, and rebuilds its leases from the kernel and the replicated state.
+func dropFilesOfFormerID(dir string) error {
+	marker := filepath.Join(dir, stagedDir, newIDFile)
+	if _, err := os.Lstat(marker); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := errors.Join(os.RemoveAll(filepath.Join(dir, "journal")), os.RemoveAll(filepath.Join(dir, TunnelKeyFile)), atomicfile.SyncDir(dir)); err != nil {
+		return err
+	}
+	return os.Remove(marker)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -36,11 +37,17 @@ type restoreRecord struct {
 	Reclaiming bool `json:"reclaiming"`
 	// Former are the addresses that the server had on its earlier machines.
 	Former []string `json:"former,omitempty"`
+	// NewID is true if the server is the successor of the backup's server, and so has an ID that no survivor knows.
+	NewID bool `json:"newID,omitempty"`
+	// Accepted is true once a survivor has connected to the successor.
+	Accepted bool `json:"accepted,omitempty"`
+	// Refusal says why a survivor has refused the successor before that. The restore has then failed for good.
+	Refusal string `json:"refusal,omitempty"`
 }
 
 // restoreState holds the restoreRecord in memory. The zero value means that the node was never restored.
 type restoreState struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards what follows; held while the file is written
 	record restoreRecord
 	rival  uint64 // the highest generation seen from a competing recovery
 }
@@ -56,6 +63,22 @@ func (r *restoreState) get() (restoreRecord, uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.record, r.rival
+}
+
+// updateRestore changes the restoreRecord on disk and then in memory. It writes nothing if the record stays the same.
+func (w *Watcher) updateRestore(change func(*restoreRecord)) error {
+	w.restored.mu.Lock()
+	defer w.restored.mu.Unlock()
+	record := w.restored.record
+	change(&record)
+	if reflect.DeepEqual(record, w.restored.record) {
+		return nil
+	}
+	if err := atomicfile.WriteJSON(w.member.Path(restoredFile), record); err != nil {
+		return err
+	}
+	w.restored.record = record
+	return nil
 }
 
 // noteRival checks whether this restored server needs a higher generation number in order to be newer than a peer. For
@@ -104,8 +127,12 @@ func (w *Watcher) finishRestore(ctx context.Context) error {
 	})
 	for chans.Sleep(ctx, restorePollInterval) {
 		err := w.advanceRestore(ctx, time.Since(start) >= minReclaim)
-		if err == nil && !w.member.Reclaiming() {
-			if err = w.markRestoreFinished(); err == nil {
+		switch {
+		case err != nil || w.member.Reclaiming():
+		case w.hasLostSubnet():
+			err = w.replaceLostSubnet(ctx)
+		default:
+			if err = w.updateRestore(func(r *restoreRecord) { r.Reclaiming = false }); err == nil {
 				return nil
 			}
 		}
@@ -121,7 +148,7 @@ func (w *Watcher) finishRestore(ctx context.Context) error {
 //   - If a surviving node has a conflicting generation number (see noteRival), it moves the cluster to a higher one.
 //   - Otherwise, if mayEnd is true and all nodes have reported their subnets, it ends the reclaim phase.
 func (w *Watcher) advanceRestore(ctx context.Context, mayEnd bool) error {
-	if !w.member.Leads() {
+	if !w.member.Leads() || w.member.Fenced() != nil {
 		return nil
 	}
 	generation := w.member.Generation()
@@ -146,18 +173,6 @@ func (w *Watcher) advanceRestore(ctx context.Context, mayEnd bool) error {
 	return nil
 }
 
-func (w *Watcher) markRestoreFinished() error {
-	record, _ := w.restored.get()
-	record.Reclaiming = false
-	if err := atomicfile.WriteJSON(w.member.Path(restoredFile), record); err != nil {
-		return err
-	}
-	w.restored.mu.Lock()
-	defer w.restored.mu.Unlock()
-	w.restored.record = record
-	return nil
-}
-
 // unclaimed returns the addresses of the members that have yet to report their subnets after a restore. It omits
 // members that cannot be dialled.
 func (w *Watcher) unclaimed() map[ipam.NodeID]string {
@@ -178,7 +193,16 @@ func (w *Watcher) unclaimed() map[ipam.NodeID]string {
 // checkRestore adds a status check while a restore is in progress. The check lists the nodes that have not answered
 // yet. It also tells the operator how to reconnect them or finish without them.
 func (w *Watcher) checkRestore(add membership.AddCheck) {
-	if record, _ := w.restored.get(); !record.Reclaiming {
+	record, _ := w.restored.get()
+	if !record.Reclaiming {
+		return
+	}
+	if record.Refusal != "" {
+		add(cause.CheckRestore, api.Err, refusedRestore(w.id.Name, record.Refusal), refusedRestoreFix)
+		return
+	}
+	if w.hasLostSubnet() && !w.member.Reclaiming() {
+		add(cause.CheckRestore, api.Warn, "this node takes another subnet as soon as none of its containers runs", "stop the containers that `stellar ps` lists")
 		return
 	}
 	p := w.ReclaimProgress()
@@ -190,7 +214,7 @@ func (w *Watcher) checkRestore(add membership.AddCheck) {
 		parts = append(parts, "no answer yet from "+strings.Join(p.Unknown, ", ")+", which joined after the backup")
 	}
 	if len(parts) > 0 {
-		parts = append(parts, fmt.Sprintf("on each of these nodes that is running, type `stellar cluster join %s`", w.member.Advertised()))
+		parts = append(parts, fmt.Sprintf("on each of these nodes that is running, type `stellar cluster join %s`, and upgrade Stellar there if that does not help", w.member.Advertised()))
 	}
 	parts = append(parts, p.Refused...)
 	if p.ConflictFix != "" {

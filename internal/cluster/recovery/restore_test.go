@@ -39,10 +39,7 @@ func restoredLone(t *testing.T) testMember {
 		t.Fatal(err)
 	}
 	n := mustLoad(t, lone.Config(t))
-	if _, err = b.stageKeys(n.Path(stagedDir)); err == nil {
-		_, err = n.stageServer(t.Context(), n.Path(stagedDir), b, survivors{})
-	}
-	if err != nil {
+	if _, err := n.stageServer(t.Context(), b, n.identityFrom(b), survivors{}); err != nil {
 		t.Fatal(err)
 	}
 	n = mustLoad(t, *n.Config())
@@ -108,6 +105,17 @@ func TestOriginalIsFenced(t *testing.T) {
 		p.review(t.Context())
 		if err := mustLoad(t, *n.Config()).Fenced(); !errors.Is(err, membership.ErrSuperseded) || p.Removed() == nil {
 			t.Errorf("after a restart: %v", err)
+		}
+	})
+}
+
+// The machine that has left is no running original, and is the first to tell a restore of the removal.
+func TestRemovedOriginalReportsItsRemoval(t *testing.T) {
+	lone.Simulate(t, func(t *testing.T) {
+		p, _ := runStore(t, loneNode(t))
+		p.FenceRemoved()
+		if err := p.Member.Admit(peer.Peer{Identity: pki.Identity{Node: p.Identity().ID}, Protocol: peer.API, Inbound: true}); !errors.Is(err, ipam.ErrNodeRemoved) {
+			t.Error(err)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/ipam"
 )
 
 // A restored server has the same node ID as the original server, which may still be running or be switched on again.
@@ -50,16 +51,22 @@ func (w *Watcher) fenceOriginal(ctx context.Context) error {
 }
 
 // Admit implements membership.Hooks.Admit. Once a server's backup has been restored on another machine, Admit keeps the
-// original machine out of the cluster.
+// original machine out of the cluster. It also decides whether the successor of a removed server may take over.
 //
 // During a restore, Admit also notes each accepted peer's generation number, so that the restored server can choose a
 // higher one.
 func (w *Watcher) Admit(other peer.Peer) error {
-	err := w.refuseSuperseded(other)
-	if err == nil && !w.member.Node(other.Node).Removed {
-		w.noteRival(membership.IncarnationOf(other.Generation))
+	if err := w.refuseSuperseded(other); err != nil || w.member.Node(other.Node).Removed {
+		return err
 	}
-	return err
+	if other.Node == w.id.ID && other.Inbound && w.member.Removed() != nil {
+		return ipam.ErrNodeRemoved // This node's backup is being restored, and needs a new ID.
+	}
+	if err := w.finder.admit(other); err != nil {
+		return err
+	}
+	w.noteRival(membership.IncarnationOf(other.Generation))
+	return w.admitAsSuccessor(other)
 }
 
 // refuseSuperseded returns an error if a connection must be refused because one end is a superseded server. A server is

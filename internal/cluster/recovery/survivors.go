@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -12,7 +13,6 @@ import (
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
-	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
 )
 
@@ -25,14 +25,19 @@ const maxGenerationLead = 1000
 type survivors struct {
 	generation uint64   // the highest reported generation
 	leader     string   // a running leader, or the backup's own server if it runs, or ""
-	removedBy  string   // a member that reports the backup's server as removed
+	removed    bool     // whether a member reports the backup's server as removed
+	refusal    string   // why a member refuses the server's successor, or ""
 	addresses  []string // the known addresses of the backup's server
 }
 
-// findSurvivors sends read-only queries to the reachable members listed in a backup, using the certificate in tls. It
-// also verifies that this machine's node-to-node port is free.
-func (l *Local) findSurvivors(ctx context.Context, b *Backup, tls *pki.Store) (survivors, error) {
-	cfg := peer.Config{Listen: l.self.ListenAddress(), TLS: tls}
+// findSurvivors sends read-only queries to the reachable members listed in a backup, as the node id of the given
+// generation. It also verifies that this machine's node-to-node port is free.
+func (l *Local) findSurvivors(ctx context.Context, b *Backup, id membership.Identity, generation uint64) (survivors, error) {
+	tls, err := b.stageKeys(l.self.Path(stagingDir), id)
+	if err != nil {
+		return survivors{}, stagingError(err)
+	}
+	cfg := peer.Config{Listen: l.self.ListenAddress(), TLS: tls, Generation: func() uint64 { return generation }}
 	if cfg.Listen.Addr().IsUnspecified() {
 		cfg.Advertise = l.self.Advertised()
 	}
@@ -41,10 +46,12 @@ func (l *Local) findSurvivors(ctx context.Context, b *Backup, tls *pki.Store) (s
 		return survivors{}, api.Errorf(api.CodeConflict, "%w", err).WithHint(membership.PortTakenHint(l.self.ListenAddress()))
 	}
 	defer port.Close()
-	s := &survey{port: port, backup: b, own: l.self.Advertised().String()}
+	s := &survey{port: port, backup: b, own: l.self.Advertised().String(), isSuccessor: id.ID != b.Node}
 	asking, cancel := context.WithTimeout(ctx, cmp.Or(l.SurveyTimeout, askTimeout))
 	defer cancel()
-	s.askOriginal(asking, b.Server.Address)
+	if !s.isSuccessor {
+		s.askOriginal(asking, b.Server.Address)
+	}
 	for m := range b.state.Nodes() {
 		f, _ := b.state.Facts(m.ID)
 		isPeer := !m.Removed && m.ID != b.Node
@@ -54,10 +61,6 @@ func (l *Local) findSurvivors(ctx context.Context, b *Backup, tls *pki.Store) (s
 		}
 	}
 	s.tasks.Wait()
-	if s.removedBy != "" {
-		return survivors{}, api.Errorf(api.CodeConflict, "%s says that server %s was removed from the cluster after this backup", s.removedBy, b.Server.Name).
-			WithHint("restore the backup of a server that is still a member, or join this machine as a new one")
-	}
 	return s.survivors, ctx.Err()
 }
 
@@ -67,6 +70,8 @@ type survey struct {
 	own    string // this machine's address
 	tasks  sync.WaitGroup
 
+	isSuccessor bool // the queries come from a new ID
+
 	mu sync.Mutex // guards survivors
 	survivors
 }
@@ -75,19 +80,15 @@ func (s *survey) askMember(ctx context.Context, m ipam.Node) {
 	if m.Address == s.own {
 		return
 	}
-	answer, err := s.whoAmI(ctx, m.ID, m.Address)
-	if errors.Is(err, ipam.ErrNodeRemoved) || err == nil && answer.Membership == peerapi.Removed {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.removedBy = m.Name
-		return
-	}
-	if err != nil {
+	if s.whoAmI(ctx, m.ID, m.Address) != nil {
 		return
 	}
 	c := client.NewRelay(client.Relay{HTTP: s.port.HTTPClient(m.ID), Base: "https://" + m.Address, Name: m.Name})
-	if stats, err := c.RaftStats(ctx); err == nil && stats.State == "leader" {
+	switch stats, err := c.RaftStats(ctx); {
+	case err == nil && stats.State == "leader":
 		s.setLeader(m.Name, m.Address)
+	case api.CodeOf(err) == api.CodeNoLeader && s.isSuccessor: // This code refuses an unknown node, which only a member with a leader does.
+		s.setRefusal(fmt.Sprintf("%v: the leader of %s", peer.ErrControlNodeLeft, m.Name))
 	}
 	peers, _ := c.RaftPeers(ctx) // fails while the member is starting
 	for _, p := range peers {
@@ -107,22 +108,33 @@ func (s *survey) askOriginal(ctx context.Context, address string) {
 	}
 	s.addresses = append(s.addresses, address)
 	s.tasks.Go(func() {
-		if _, err := s.whoAmI(ctx, s.backup.Node, address); err == nil {
+		if s.whoAmI(ctx, s.backup.Node, address) == nil {
 			s.setLeader(s.backup.Server.Name, address)
 		}
 	})
 }
 
-// whoAmI calls the WhoAmI RPC to ask a node whether the server being restored is still a member. The answer includes
-// the node's generation number, and the highest plausible number is kept in s.generation.
-func (s *survey) whoAmI(ctx context.Context, id ipam.NodeID, address string) (peerapi.Standing, error) {
+// whoAmI calls the WhoAmI RPC to ask a node whether the server being restored is still a member, and records the answer.
+// Both an answer and a refusal include the node's generation number. The highest plausible one is kept in s.generation.
+func (s *survey) whoAmI(ctx context.Context, id ipam.NodeID, address string) error {
 	answer, err := peerapi.NewClient(s.port.HTTPClient(id), "https://"+address, id.Short()).WhoAmI(ctx)
+	if refused, ok := errors.AsType[*peer.RefusedError](err); ok {
+		answer.Generation = membership.IncarnationOf(refused.Generation).Generation
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err == nil && answer.Generation <= s.backup.Info.Generation+maxGenerationLead {
+	if answer.Generation <= s.backup.Info.Generation+maxGenerationLead {
 		s.generation = max(s.generation, answer.Generation)
 	}
-	return answer, err
+	s.removed = s.removed || errors.Is(err, ipam.ErrNodeRemoved) || answer.Membership == peerapi.Removed
+	s.refusal = cmp.Or(controlNodeRefusal(err), s.refusal)
+	return err
+}
+
+func (s *survey) setRefusal(refusal string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusal = cmp.Or(s.refusal, refusal)
 }
 
 func (s *survey) setLeader(name, address string) {

@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,16 +32,20 @@ const (
 // If this node was itself restored from a backup, Watcher also contacts the members and completes the restore.
 type Watcher struct {
 	*Reclaimer
+	local      *Local
+	finder     *finder
 	restored   *restoreState
+	renewals   chan renewal  // holds a request for a new ID
 	superseded atomic.Bool   // another machine runs as this server, in a later generation
 	replaced   chan struct{} // signalled when the whole state was replaced
 }
 
 // NewWatcher returns a Watcher for m, which must represent the same node as l. It may be called before m is open.
 func (l *Local) NewWatcher(m *membership.Member) *Watcher {
+	rc := &Reclaimer{member: m, id: m.Identity(), log: m.Logger(), holdings: &l.holdings}
 	return &Watcher{
-		Reclaimer: &Reclaimer{member: m, id: m.Identity(), log: m.Logger(), holdings: &l.holdings},
-		restored:  &l.restored, replaced: make(chan struct{}, 1),
+		Reclaimer: rc, local: l, finder: &finder{Reclaimer: rc},
+		restored: &l.restored, renewals: make(chan renewal, 1), replaced: make(chan struct{}, 1),
 	}
 }
 
@@ -50,6 +55,8 @@ func (w *Watcher) Serve(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return w.awaitRejoin(ctx) })
 	g.Go(func() error { return w.finishRestore(ctx) })
 	g.Go(func() error { return w.fenceOriginal(ctx) })
+	g.Go(func() error { return w.renewID(ctx) })
+	g.Go(func() error { return w.finder.run(ctx) })
 }
 
 // Applied must be called after each log entry. An empty list of deltas means that the whole state was replaced.
@@ -62,7 +69,9 @@ func (w *Watcher) Applied(deltas []ipam.Delta) {
 // Report adds this package's progress checks to `stellar status`. After a restore or recovery, they show which nodes
 // have yet to report their subnets.
 func (w *Watcher) Report(ctx context.Context, add membership.AddCheck) {
-	w.checkReclaim(ctx, add)
+	if w.member.Removed() == nil {
+		w.checkReclaim(ctx, add)
+	}
 	w.checkRestore(add)
 }
 
@@ -108,6 +117,7 @@ func (w *Watcher) review(ctx context.Context) {
 		return
 	}
 	others := w.member.Others()
+	maps.Copy(others, w.finder.successors())
 	if leads {
 		for _, other := range w.member.Store.Peers() {
 			if other.State != api.RaftSilent {
@@ -148,9 +158,14 @@ func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
 			}
 			if err == nil {
 				w.noteIfOutOfRaft(ctx, id, address, s)
+				w.finder.noteVotersOf(ctx, id, address, s)
 			}
+			w.giveUpIfRefused(err)
 			since, verdict := evaluateAnswer(s, err, own)
 			if errors.Is(verdict, membership.ErrLeftBehind) && w.noteRival(since) {
+				return
+			}
+			if errors.Is(verdict, membership.ErrRemoved) && w.requestRenewal(renewal{}) {
 				return
 			}
 			if verdict != nil {
@@ -204,9 +219,9 @@ func (w *Watcher) announce(ctx context.Context, to *peerapi.Client) {
 }
 
 // lastIncarnation is the latest incarnation that this node was part of.
-func (w *Watcher) lastIncarnation() membership.Incarnation {
-	h, _ := w.member.Remembered()
-	own, stored := w.member.Incarnation(), membership.Incarnation{Generation: h.Generation, Life: h.Life}
+func (rc *Reclaimer) lastIncarnation() membership.Incarnation {
+	h, _ := rc.member.Remembered()
+	own, stored := rc.member.Incarnation(), membership.Incarnation{Generation: h.Generation, Life: h.Life}
 	if own.Compare(stored) < 0 {
 		return stored
 	}

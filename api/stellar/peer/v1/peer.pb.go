@@ -713,8 +713,10 @@ type ClaimRequest struct {
 	UnknownMembers string `protobuf:"bytes,12,opt,name=unknown_members,json=unknownMembers,proto3" json:"unknown_members,omitempty"`
 	// Likewise, of clients that were not removed.
 	MissingClients string `protobuf:"bytes,13,opt,name=missing_clients,json=missingClients,proto3" json:"missing_clients,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The caller's state lists the answering node as removed. An older agent takes the request for an ordinary claim.
+	RecipientRemoved bool `protobuf:"varint,14,opt,name=recipient_removed,json=recipientRemoved,proto3" json:"recipient_removed,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ClaimRequest) Reset() {
@@ -836,6 +838,13 @@ func (x *ClaimRequest) GetMissingClients() string {
 		return x.MissingClients
 	}
 	return ""
+}
+
+func (x *ClaimRequest) GetRecipientRemoved() bool {
+	if x != nil {
+		return x.RecipientRemoved
+	}
+	return false
 }
 
 type ClaimResponse struct {
@@ -1805,7 +1814,7 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\repoch_counter\x18\x05 \x01(\x04R\fepochCounter\x12\x1a\n" +
 	"\bdraining\x18\x06 \x01(\bR\bdraining\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12\x12\n" +
-	"\x04life\x18\b \x01(\rR\x04life\"\x8d\x03\n" +
+	"\x04life\x18\b \x01(\rR\x04life\"\xba\x03\n" +
 	"\fClaimRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -1821,7 +1830,8 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	" \x01(\bR\apending\x12\x18\n" +
 	"\aproblem\x18\v \x01(\tR\aproblem\x12'\n" +
 	"\x0funknown_members\x18\f \x01(\tR\x0eunknownMembers\x12'\n" +
-	"\x0fmissing_clients\x18\r \x01(\tR\x0emissingClients\"\x9e\x01\n" +
+	"\x0fmissing_clients\x18\r \x01(\tR\x0emissingClients\x12+\n" +
+	"\x11recipient_removed\x18\x0e \x01(\bR\x10recipientRemoved\"\x9e\x01\n" +
 	"\rClaimResponse\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
