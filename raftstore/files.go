@@ -176,8 +176,11 @@ func verifyLog(b raft.LogStore, snapshot uint64, mayBeEmpty bool) error {
 			i = snapshot
 			continue
 		}
-		if err != nil {
+		if errors.Is(err, raft.ErrLogNotFound) {
 			return fmt.Errorf("%w: entry %d: %w", ErrCorrupt, i, err)
+		}
+		if err != nil {
+			return err // GetLog has named the damage.
 		}
 		if l.Index != i || l.Term < term {
 			return fmt.Errorf("%w: entry %d of term %d is in the place of %d", ErrCorrupt, l.Index, l.Term, i)

@@ -88,7 +88,7 @@ func TestReadingCommandsWriteNothing(t *testing.T) {
 		{"flipped bit in raft.db", func(n *stoppedNode) {
 			n.migrate()
 			n.flip("raft/raft.db", "pool20")
-		}, exitUnhealthy, "store is corrupt: checksum of entry"},
+		}, exitUnhealthy, "examine store: store is corrupt: checksum of entry"},
 		{"flipped bit in raft.wal", func(n *stoppedNode) { n.flip("raft/raft.wal", "pool20") }, exitUnhealthy, "/data/raft/raft.wal: store is corrupt"},
 		{"flipped bit in a snapshot that the log replaces", func(n *stoppedNode) {
 			n.flip("raft/snapshots/2-33-1799418888000/state.bin", "default")
