@@ -169,7 +169,7 @@ var Kinds = []Kind{
 	{Code: CheckRecentJoin},
 	{Code: CheckClusterJoin},
 	{Code: CheckServers},
-	{Code: CheckRestore},
+	{Code: CheckRestore, Traits: BeforeStart},
 	{Code: CheckReclaim},
 	{Code: CheckClientsLost},
 
