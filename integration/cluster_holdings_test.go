@@ -32,7 +32,7 @@ func TestRecoveryKeepsHoldings(t *testing.T) {
 	running := map[*machine][]endpoint{}
 	for _, m := range []*machine{b, c} {
 		for _, network := range []string{"default", "staging", "late"} {
-			running[m] = append(running[m], m.start(m.name+"-"+network, "stellar.io/network="+network))
+			running[m] = append(running[m], m.in(network, m.name+"-"+network))
 		}
 	}
 	c.awaitPacket("c-late", running[b][2].Address)
@@ -61,7 +61,7 @@ func TestRecoveryKeepsHoldings(t *testing.T) {
 				return nil
 			})
 		}
-		m.awaitPacket(m.start(m.name+"-new", "stellar.io/network=late").Container, a.start("a-for-"+m.name, "stellar.io/network=late").Address)
+		m.awaitPacket(m.in("late", m.name+"-new").Container, a.in("late", "a-for-"+m.name).Address)
 	}
 	c.awaitPacket("c-late", running[b][2].Address)
 	c.awaitPacket("c-staging", running[b][1].Address)
