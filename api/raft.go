@@ -13,9 +13,9 @@ const (
 	RaftLeader    = "leader"
 	RaftFollower  = "follower"
 	RaftCandidate = "candidate"
-	RaftSilent    = "silent"    // does not answer the leader
-	RaftStalled   = "stalled"   // answers the leader, but stores no new entries
-	RaftRegressed = "regressed" // has lost entries that it had acknowledged
+	RaftSilent    = "silent"   // does not answer the leader
+	RaftStalled   = "stalled"  // answers the leader, but stores no new entries
+	RaftDiverged  = "diverged" // has applied entries that the leader lacks
 )
 
 // RaftPeer is a server of Raft as this node knows it.

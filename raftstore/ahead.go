@@ -141,6 +141,12 @@ func (s *Store) fetch(ctx context.Context, leader ipam.NodeID, addr string) erro
 	if err := s.sameCluster(info); err != nil {
 		return err
 	}
+	if st.Index() <= s.fsm.index() || s.history.hasDiverged() {
+		return nil
+	}
+	if err := s.checkSnapshot(ctx, leader, st); err != nil {
+		return err
+	}
 	if s.fsm.lookAhead(st) {
 		s.cfg.Logger.Info("showing the leader's state until raft has caught up", "leader", leader.Short(), "index", st.Index())
 	}

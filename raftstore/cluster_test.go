@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,6 +31,25 @@ type bed struct {
 	mu    sync.Mutex
 	moved map[ipam.NodeID]string // AddressOf
 	unfit map[ipam.NodeID]bool   // not Eligible
+
+	mayDiverge atomic.Bool // the test has rolled a node back; otherwise a divergence fails the test
+}
+
+// divergenceAlarm is a log handler that fails the test when a healthy node stops following.
+type divergenceAlarm struct {
+	slog.Handler
+	n *member1
+}
+
+func (a divergenceAlarm) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelError
+}
+
+func (a divergenceAlarm) Handle(_ context.Context, r slog.Record) error {
+	if a.n.Store != nil && a.n.history.hasDiverged() && !a.n.b.mayDiverge.Load() {
+		a.n.b.t.Errorf("%s has diverged without a rollback: %s", a.n.host, r.Message)
+	}
+	return nil
 }
 
 // member1 is one node of a bed.
@@ -107,6 +127,7 @@ func (n *member1) configure() {
 	if b.f.tcp {
 		n.cfg.ShutdownTimeout = wait.Timeout
 	}
+	n.cfg.Logger = slog.New(divergenceAlarm{slog.DiscardHandler, n})
 	if os.Getenv("STELLAR_TEST_LOG") != "" {
 		n.cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", n.host)
 	}

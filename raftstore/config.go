@@ -110,7 +110,7 @@ type Config struct {
 	// TrailingLogs + SnapshotThreshold entries, some 5 MB when each is about one lease.
 	// Each time that more than LogBytes have come, and more than twice the last
 	// snapshot's size, one is taken at once, and about LogBytes stay. A snapshot is also
-	// taken soon after each change of nodes, subnets, networks, settings or tokens.
+	// taken soon after each change of nodes, subnets, networks, settings, tokens or reservations.
 	SnapshotThreshold uint64
 	SnapshotInterval  time.Duration
 	TrailingLogs      uint64

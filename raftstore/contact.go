@@ -32,7 +32,6 @@ type contact struct {
 	lastLog uint64 // its last entry, by its last answer
 	// confirmed is when the latest request was sent that it took from us as its leader.
 	confirmed time.Time
-	regressed bool // it has lost entries that it had acknowledged
 	backlog   backlog
 
 	hint hint
@@ -105,12 +104,14 @@ func (c *contacts) answered(id raft.ServerID, a answer) bool {
 	if a.confirmed.After(p.confirmed) {
 		p.confirmed = a.confirmed
 	}
-	lost := a.acked > 0 && a.lastLog > 0 && a.lastLog < a.acked && !p.regressed
-	p.regressed = p.regressed || lost
+	lost := a.lastLog > 0 && a.lastLog < min(a.acked, p.match)
+	if lost {
+		p.match = 0 // The library sends the lost entries again.
+	}
 	due := p.hint.take(p.match)
 	c.mu.Unlock()
 	if lost {
-		c.log.Error("a raft peer has lost entries that it had acknowledged: was its disk rolled back? remove the node and join it again",
+		c.log.Warn("a raft peer has lost entries that it had acknowledged, as after a rollback; sending them again",
 			"peer", nodeID(id).Short(), "acknowledged", a.acked, "has", a.lastLog)
 	}
 	return due

@@ -65,6 +65,8 @@ var (
 	// ErrFollower is returned by Examine and Recover for the store of a follower, which
 	// has no log of Raft.
 	ErrFollower = errors.New("store belongs to a follower")
+	// ErrDiverged is returned when this node has applied entries that the leader's history lacks.
+	ErrDiverged = errors.New("this node has applied entries that the leader lacks")
 	// ErrPassed is returned by Hash when the state is past the index already.
 	ErrPassed = errors.New("state is past this index")
 )

@@ -42,6 +42,8 @@ const (
 	// settleEvery is how often a follower goes back to the server that is its first
 	// choice, so that a server that was away gets its share again. Up to a fifth more.
 	settleEvery = 5 * time.Minute
+	// divergedPause is the time between two attempts of a diverged follower. Each attempt may cost a snapshot.
+	divergedPause = 30 * time.Second
 )
 
 // follower is this node's part in a cluster that it does not share Raft with: it
@@ -52,8 +54,8 @@ const (
 //     one does not hold what came since.
 //   - A server is alive and cut off from the leader: it says so, and the follower goes.
 //   - A thousand followers choose the same server: each has an order of its own.
-//   - The cluster was restored, or what the follower had is not in this log: each entry
-//     says which one it comes after, and each snapshot its life of the cluster.
+//   - The cluster was restored: each snapshot names its life of the cluster.
+//   - The server was rolled back: the follower asks for its own last command again, and compares it.
 type follower struct {
 	s       *Store
 	unlock  func() error
@@ -69,7 +71,6 @@ type follower struct {
 	ago        time.Duration // since it had a word of the leader, then
 	serverAt   uint64        // its last index, then
 	standing   *standing     // the last one that any server sent; nil: none
-	strayed    bool          // the state is not of the server's log: a snapshot is needed
 	snapshots  uint64        // received
 	savedAt    uint64
 }
@@ -87,7 +88,7 @@ func (s *Store) isFollowing() bool { return s.following != nil && s.following.ru
 func (f *follower) leader() (raft.ServerAddress, raft.ServerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.standing == nil || time.Since(f.heard) > followSilence+f.slack {
+	if f.standing == nil || time.Since(f.heard) > followSilence+f.slack || f.s.history.hasDiverged() {
 		return "", ""
 	}
 	id := f.standing.leader
@@ -112,7 +113,7 @@ func (f *follower) via(leader ipam.NodeID, addr string) (ipam.NodeID, string) {
 func (f *follower) contact() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.heard.IsZero() {
+	if f.heard.IsZero() || f.s.history.hasDiverged() {
 		return -1
 	}
 	return f.ago + time.Since(f.heard)
@@ -142,6 +143,7 @@ func (s *Store) runFollower(ctx context.Context) error {
 	tasks.Go(func() { f.keepSaved(tctx) })
 	if s.cfg.Followers != nil {
 		tasks.Go(func() { f.run(tctx) })
+		tasks.Go(func() { s.watchHistory(tctx) })
 	}
 	select {
 	case <-ctx.Done():
@@ -179,6 +181,10 @@ func (f *follower) run(ctx context.Context) {
 				return
 			}
 			left = c.id
+			if f.s.history.hasDiverged() {
+				f.pauseWhileDiverged(ctx)
+				continue
+			}
 			if led {
 				leaderlessServers = 0
 			} else if errors.Is(err, errNoLeaderThere) {
@@ -203,6 +209,15 @@ func (f *follower) run(ctx context.Context) {
 		left = ""
 		chans.Sleep(ctx, backoff.Jitter(backoff.Delay(failedRounds, followPause, maxFollowPause), 0.5, 1.5))
 		failedRounds++
+	}
+}
+
+// pauseWhileDiverged waits for divergedPause, or until the leader has been recovered.
+func (f *follower) pauseWhileDiverged(ctx context.Context) {
+	for end := time.Now().Add(divergedPause); f.s.history.hasDiverged() && time.Now().Before(end); {
+		if !chans.Wait(ctx, chans.NextTick(time.Second)) {
+			return
+		}
 	}
 }
 
@@ -303,7 +318,8 @@ func (f *follower) follow(ctx context.Context, c candidate, patience time.Durati
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
-	h, err := f.hello().encode()
+	start := f.s.fsm.position()
+	h, err := f.hello(start).encode()
 	if err != nil {
 		return false, err
 	}
@@ -313,12 +329,18 @@ func (f *follower) follow(ctx context.Context, c candidate, patience time.Durati
 	if _, err := conn.Write(h); err != nil {
 		return false, err
 	}
-	in := &inbound{f: f, conn: conn, from: c, since: time.Now(), settle: time.Now().Add(settleEvery + rand.N(settleEvery/5))}
+	opened := time.Now()
+	in := &inbound{f: f, conn: conn, from: c, start: start, since: opened, settle: opened.Add(settleEvery + rand.N(settleEvery/5))}
 	for {
-		if err := in.frame(); err != nil {
+		if err := in.frame(ctx); err != nil {
 			return in.led, err
 		}
+		if in.matches && in.since.IsZero() {
+			f.s.confirmHistory(in.slack)
+		}
 		switch now := time.Now(); {
+		case f.s.history.hasDiverged() && now.Sub(opened) > followSilence:
+			return in.led, ErrDiverged
 		case in.lacksLeader(now) > patience:
 			return in.led, errNoLeaderThere
 		case now.After(in.settle):
@@ -339,16 +361,12 @@ func (f *follower) reachable(c candidate) bool {
 	return conn.Close() == nil
 }
 
-// hello is where this node is.
-func (f *follower) hello() hello {
-	f.mu.Lock()
-	strayed := f.strayed
-	f.mu.Unlock()
-	h := hello{node: f.s.cfg.NodeID, tags: f.s.tagBase}
-	f.s.View(func(st *ipam.State) {
-		if c, ok := st.Cluster(); ok && !strayed {
-			h.cluster, h.generation, h.life, h.index = c.ID, c.Generation, c.Life, st.Index()
-		}
-	})
+// hello asks for the commands from this node's last one on, so that inbound can compare that command. A node that does
+// not know its last command asks for a snapshot instead.
+func (f *follower) hello(at position) hello {
+	h := hello{node: f.s.cfg.NodeID, tags: f.s.tagBase, index: at.Index}
+	if at.Checksum != 0 {
+		h.cluster, h.generation, h.life, h.index = at.Cluster, at.Generation, at.Life, at.Previous
+	}
 	return h
 }

@@ -1,6 +1,8 @@
 package raftstore
 
 import (
+	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -21,6 +23,9 @@ type inbound struct {
 	settle time.Time // when to look for the server of choice
 	led    bool
 	slack  time.Duration // see beatSlack
+
+	start   position // of this node when the stream began
+	matches bool     // the server has shown that its history contains start
 }
 
 func (in *inbound) lacksLeader(now time.Time) time.Duration {
@@ -30,8 +35,18 @@ func (in *inbound) lacksLeader(now time.Time) time.Duration {
 	return now.Sub(in.since)
 }
 
+// leader returns the leader that the server has named, or else the server itself.
+func (in *inbound) leader() ipam.NodeID {
+	in.f.mu.Lock()
+	defer in.f.mu.Unlock()
+	if in.f.standing == nil {
+		return in.from.id
+	}
+	return cmp.Or(nodeID(in.f.standing.leader), in.from.id)
+}
+
 // frame reads and executes one frame.
-func (in *inbound) frame() error {
+func (in *inbound) frame(ctx context.Context) error {
 	kind, b, err := in.read()
 	if err != nil {
 		return err
@@ -71,7 +86,7 @@ func (in *inbound) frame() error {
 		if len(b) != 8 {
 			return fmt.Errorf("%w: snapshot", errFrame)
 		}
-		return in.snapshot(binary.BigEndian.Uint64(b))
+		return in.snapshot(ctx, binary.BigEndian.Uint64(b))
 	case frameRefused:
 		return fmt.Errorf("refused: %q", b)
 	default:
@@ -102,16 +117,20 @@ func (in *inbound) entries(b []byte) error {
 		if !ok {
 			return fmt.Errorf("%w: entry", errFrame)
 		}
+		b = rest
+		if !in.matches { // The stream begins with this node's last command.
+			if entryChecksum(&l) != in.start.Checksum {
+				return f.s.diverge(in.leader())
+			}
+			in.matches = true
+			continue
+		}
 		if at := f.s.fsm.index(); at != prev {
-			f.mu.Lock()
-			f.strayed = true
-			f.mu.Unlock()
-			return fmt.Errorf("%w: entry %d comes after %d, this node is at %d: it asks for a snapshot", ErrPassed, l.Index, prev, at)
+			return fmt.Errorf("%w: entry %d comes after %d, but this node is at %d", errFrame, l.Index, prev, at)
 		}
 		if a := f.s.fsm.Apply(&l).(applied); a.err != nil {
 			return a.err
 		}
-		b = rest
 	}
 	f.mu.Lock()
 	f.heard = time.Now()
@@ -121,7 +140,7 @@ func (in *inbound) entries(b []byte) error {
 }
 
 // snapshot puts the server's state in the place of this node's.
-func (in *inbound) snapshot(size uint64) error {
+func (in *inbound) snapshot(ctx context.Context, size uint64) error {
 	if size > maxBackup {
 		return fmt.Errorf("%w: snapshot of %d bytes", errFrame, size)
 	}
@@ -151,10 +170,14 @@ func (in *inbound) snapshot(size uint64) error {
 	if err != nil {
 		return err
 	}
+	if err := f.s.checkSnapshot(ctx, in.leader(), st); err != nil {
+		return err
+	}
 	f.s.fsm.replace(st)
+	in.matches = true
 	f.s.fsm.topologyUnsaved.Store(true) // a snapshot may contain any change
 	f.mu.Lock()
-	f.strayed, f.heard = false, time.Now()
+	f.heard, f.savedAt = time.Now(), 0 // The saved state may have the same index.
 	f.snapshots++
 	f.serverAt = max(f.serverAt, st.Index())
 	f.mu.Unlock()

@@ -327,7 +327,7 @@ func (s *stream) sendSnapshot(ctx context.Context) error {
 		}
 	}
 	defer func() { <-s.f.slots }()
-	sn, err := s.f.snapshot()
+	sn, err := s.f.snapshot(s.hello.index)
 	if err != nil {
 		return err
 	}
@@ -351,11 +351,11 @@ func (s *stream) sendSnapshot(ctx context.Context) error {
 }
 
 // snapshot returns a snapshot file of a state whose successors are in the ring: the
-// one that another follower got, or a new one. It is forgotten after a while.
-func (f *followed) snapshot() (*sharedSnapshot, error) {
+// one that another follower got, if it has reached minIndex, or a new one. It is forgotten after a while.
+func (f *followed) snapshot(minIndex uint64) (*sharedSnapshot, error) {
 	f.snapMu.Lock()
 	defer f.snapMu.Unlock()
-	if f.snap != nil && f.ring.holds(f.snap.at) {
+	if f.snap != nil && f.ring.holds(f.snap.at) && f.snap.at.index >= minIndex {
 		return f.snap, nil
 	}
 	f.s.fsm.mu.Lock() // State.Snapshot writes

@@ -78,6 +78,7 @@ func openFollower(cfg Config, id identity) (*Store, error) {
 	case err == nil:
 		s.fsm.state = st
 		s.following.savedAt = st.Index()
+		s.following.loadPosition()
 	case !errors.Is(err, fs.ErrNotExist):
 		path := filepath.Join(cfg.Dir, stateFile)
 		aside := path + ".damaged-" + time.Now().UTC().Format("20060102T150405")
@@ -189,7 +190,22 @@ func (f *follower) save() error {
 	f.mu.Lock()
 	f.savedAt = info.Index
 	f.mu.Unlock()
-	return nil
+	return atomicfile.WriteJSON(filepath.Join(f.s.cfg.Dir, positionFile), f.s.fsm.position())
+}
+
+// positionFile identifies the last command of the saved state. If it is missing or belongs to another state, the
+// follower asks its next server for a snapshot.
+const positionFile = "position.json"
+
+// loadPosition reads positionFile. The store must not be running yet.
+func (f *follower) loadPosition() {
+	var saved position
+	if atomicfile.ReadJSON(filepath.Join(f.s.cfg.Dir, positionFile), &saved) != nil {
+		return
+	}
+	if at := f.s.fsm.position(); saved.sameIncarnation(at) && saved.Index == at.Index {
+		f.s.fsm.last = saved.lastCommand
+	}
 }
 
 // term returns the term that this node knows of; false before Run.
@@ -213,7 +229,7 @@ func (s *Store) term() (uint64, bool) {
 // stats are Stats of a follower.
 func (f *follower) stats() Stats {
 	s := f.s
-	st := Stats{State: "following", FSMError: s.fsm.err(), LastContact: f.contact()}
+	st := Stats{State: "following", FSMError: s.fsm.err(), LastContact: f.contact(), DivergedFrom: s.history.divergedFrom()}
 	s.mu.Lock()
 	switch {
 	case s.stopping:

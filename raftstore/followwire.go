@@ -53,7 +53,7 @@ var errFrame = errors.New("malformed frame")
 type hello struct {
 	node       ipam.NodeID
 	tags       [8]byte // that its proposals begin with
-	cluster    string  // "": it has no state
+	cluster    string  // "": it needs a snapshot, which must not be older than index
 	generation uint64
 	life       uint32
 	index      uint64

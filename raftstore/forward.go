@@ -2,7 +2,7 @@ package raftstore
 
 import (
 	"context"
-	"encoding/binary"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
@@ -186,7 +186,7 @@ func (s *Store) whileLed(ctx context.Context, r *raft.Raft, leader raft.ServerID
 // newTag returns a tag that no other proposal has, of this process or any other.
 func (s *Store) newTag() (t tag) {
 	copy(t[:8], s.tagBase[:])
-	binary.BigEndian.PutUint64(t[8:], s.tagCount.Add(1))
+	_, _ = rand.Read(t[8:]) // A counter would repeat after a rollback of the machine's memory. Read never fails.
 	return t
 }
 
@@ -226,6 +226,8 @@ func (s *Store) HandleForward(ctx context.Context, data []byte) (answer []byte, 
 		a.index, a.err = s.readFor(ctx, q.node)
 	case ForwardChange:
 		a.err = s.change(ctx, q.change, false)
+	case ForwardCompare:
+		a = s.compareFor(ctx, q.node, q.comparison)
 	}
 	return a.encode(), nil
 }

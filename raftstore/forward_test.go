@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"stellar.io/stellar/ipam"
 )
@@ -21,6 +22,7 @@ func TestRequestCodec(t *testing.T) {
 		{kind: ForwardPropose, node: testNode, tag: tag{1, 2, 3}, envelope: data},
 		{kind: ForwardRead, node: otherNode},
 		{kind: ForwardChange, node: otherNode, change: Change{Op: ChangeAdd, Node: testNode, Address: "a:1", Force: true}},
+		{kind: ForwardCompare, node: otherNode, comparison: comparison{position{cluster, 2, 3, 9, lastCommand{7, 1}}, true}},
 	} {
 		b, err := q.encode()
 		if err != nil {
@@ -30,7 +32,7 @@ func TestRequestCodec(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(q, got, cmp.AllowUnexported(request{})); diff != "" {
+		if diff := cmp.Diff(q, got, cmp.AllowUnexported(request{}), cmpopts.EquateComparable(comparison{})); diff != "" {
 			t.Error(diff)
 		}
 		f, err := InspectForward(b)

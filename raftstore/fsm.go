@@ -17,11 +17,11 @@ import (
 
 // Every entry carries the CRC-32C of its data beside it (raft.Log.Extensions):
 // neither the library nor bbolt would notice a bit that flipped on the disk. A
-// forwarded one also carries its proposal's tag, by which the node that waits for it
-// knows it again; the CRC covers both.
+// proposed entry also carries its proposal's tag; the CRC covers both.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// tag names a forwarded proposal: random for each open store, then counted.
+// tag identifies a proposal. Its first half is random for each open store, and its second half for each proposal. A node
+// that has forwarded a proposal recognizes the entry by the tag. The tag also gives equal commands different checksums.
 type tag [16]byte
 
 func newEntry(data []byte) raft.Log { return taggedEntry(data, nil) }
@@ -73,6 +73,7 @@ type fsm struct {
 	config  uint64        // index of the last configuration entry seen
 	waiters []waiter
 	pending map[tag]chan<- applied // forwarded proposals of this node
+	last    lastCommand
 
 	stopped chan struct{} // closed when failed is set
 
@@ -122,6 +123,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		f.halt(err)
 		return applied{err: f.failed}
 	}
+	f.last = lastCommand{Previous: prev, Checksum: entryChecksum(l)}
 	a := applied{index: l.Index, results: out.Results}
 	if t, ok := entryTag(l); ok {
 		f.answer(t, a)
@@ -234,7 +236,7 @@ func (f *fsm) replace(state *ipam.State) {
 	defer f.telling.Unlock()
 	f.mu.Lock()
 	f.skipping(state.Index())
-	f.state = state
+	f.state, f.last = state, lastCommand{}
 	if f.ring != nil {
 		f.ring.reset(state.Index())
 	}

@@ -116,6 +116,7 @@ func (t *transport) tell(id raft.ServerID, h hint) bool {
 		Term:         now,
 		PrevLogEntry: h.index, PrevLogTerm: h.term, LeaderCommitIndex: h.index,
 	}
+	t.guard.addChecksum(req)
 	var resp raft.AppendEntriesResponse
 	err := t.NetworkTransport.AppendEntries(id, s.Address, req, &resp)
 	return err == nil && resp.Success

@@ -89,25 +89,29 @@ func TestWide(t *testing.T) {
 	}
 }
 
-// TestRegressed: a peer whose log is shorter than what it has acknowledged is found out.
-func TestRegressed(t *testing.T) {
+// TestLostEntries: the leader no longer counts entries that a peer has acknowledged and then lost.
+func TestLostEntries(t *testing.T) {
 	t.Parallel()
 	c := newContacts("self", DefaultConfig().Logger)
 	c.answered("p", answer{term: 3, match: 10, lastLog: 9})
 	c.answered("p", answer{term: 3, lastLog: 9, acked: 0}) // asked before it acknowledged
-	if c.get("p").regressed {
+	if c.get("p").match != 10 {
 		t.Error("an answer that crossed the acknowledgement")
 	}
 	c.answered("p", answer{term: 3, lastLog: 10, acked: c.matched("p", 3)})
-	if c.get("p").regressed {
+	if c.get("p").match != 10 {
 		t.Error("nothing is lost")
 	}
 	c.answered("p", answer{term: 3, lastLog: 7, acked: c.matched("p", 3)})
-	if !c.get("p").regressed {
+	if c.get("p").match != 0 {
 		t.Error("not found")
 	}
+	c.answered("p", answer{term: 3, match: 12, lastLog: 7})
+	if c.get("p").match != 12 {
+		t.Error("the peer has caught up, but does not count")
+	}
 	c.answered("p", answer{term: 4, lastLog: 7, acked: c.matched("p", 4)})
-	if p := c.get("p"); p.regressed || p.match != 0 {
+	if p := c.get("p"); p.match != 0 {
 		t.Errorf("a new leadership knows nothing yet: %+v", p)
 	}
 	c.failed("p", errors.New("x"))

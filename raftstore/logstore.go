@@ -121,6 +121,8 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 // never sent: what was at its index may have been a command.
 const standInMark = "snapshot"
 
+func isStandIn(l *raft.Log) bool { return string(l.Extensions) == standInMark }
+
 // standIn fills in the entry at the last snapshot's index for a node that does not
 // lead. Its term is the snapshot's, and that is all a follower compares.
 func (s *logStore) standIn(index uint64, l *raft.Log) bool {
@@ -142,7 +144,7 @@ var errStandIn = errors.New("log entry is only known from a snapshot")
 // still be sending when this node has just ceased to lead.
 func sendable(entries []*raft.Log) error {
 	for _, l := range entries {
-		if string(l.Extensions) == standInMark {
+		if isStandIn(l) {
 			return errStandIn
 		}
 	}

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,8 +16,8 @@ type Peer struct {
 	ID      ipam.NodeID // also the Raft server id
 	Address string      // where it is reached now
 	// State is leader, follower or candidate; "silent" when the leader gets no answer
-	// from it, "stalled" when it answers but stores no new entries, "regressed" when it
-	// has lost entries that it had acknowledged; "" when this node does not know.
+	// from it, "stalled" when it answers but stores no new entries, "diverged" when it
+	// has applied entries that the leader lacks; "" when this node does not know.
 	State string
 	Voter bool
 	// CommitIndex is exact for this node and 0 for the others: they tell it themselves.
@@ -95,8 +96,8 @@ func (s *Store) heard(r *raft.Raft, id raft.ServerID, p *Peer) {
 		p.TrailsLeaderBy = int64(behind)
 	}
 	switch {
-	case c.regressed:
-		p.State = "regressed"
+	case slices.Contains(s.DivergedPeers(), p.ID):
+		p.State = "diverged"
 	case s.isStalled(id):
 		p.State = "stalled"
 	case s.answers(id):

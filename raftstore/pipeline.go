@@ -41,6 +41,7 @@ type pipeline struct {
 // AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.delayRedundant(req)
+	p.t.guard.addChecksum(req)
 	start := time.Now()
 	err := p.t.maySend(req)
 	if err == nil {

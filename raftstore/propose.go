@@ -56,7 +56,8 @@ func (s *Store) propose(ctx context.Context, env ipam.Envelope) ([]ipam.Result, 
 		defer s.proposals.Done()
 		return s.forwardProposal(ctx, r, data)
 	}
-	a := s.apply(ctx, r, env, newEntry(data))
+	t := s.newTag()
+	a := s.apply(ctx, r, env, taggedEntry(data, t[:]))
 	return a.results, a.err
 }
 

@@ -28,7 +28,7 @@ func (s *Store) answers(id raft.ServerID) bool {
 		return false
 	}
 	c := s.trans.contacts.get(id)
-	return !c.last.IsZero() && time.Since(c.last) <= s.answersWithin() && !c.regressed
+	return !c.last.IsZero() && time.Since(c.last) <= s.answersWithin()
 }
 
 // isStalled reports whether a server answers, but stores no new entries. This node leads.

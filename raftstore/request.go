@@ -18,7 +18,9 @@ import (
 //	request   version (1) kind (1) node (16) body
 //	answer    version (1) code (1) index (8) text
 //
-// The body of a proposal is its tag (16) and the encoded envelope; of a change its
+// The text of an answer is the error, or the leader's ID after a comparison.
+//
+// The body of a proposal is its tag (16) and the encoded envelope; of a change or a comparison its
 // JSON; a read has none. followerBit is set in the kind when the node is no member of
 // Raft but follows a server, passedBit when that server has passed the request on.
 const (
@@ -37,6 +39,7 @@ const (
 	ForwardPropose ForwardKind = iota + 1
 	ForwardRead
 	ForwardChange
+	ForwardCompare // asks whether the leader's log contains the sender's last command
 )
 
 // Forwarded is a request as InspectForward shows it.
@@ -72,6 +75,8 @@ type request struct {
 	tag      tag
 	envelope []byte
 	change   Change
+
+	comparison comparison
 }
 
 func (q request) encode() ([]byte, error) {
@@ -95,6 +100,12 @@ func (q request) encode() ([]byte, error) {
 		b = append(b, q.envelope...)
 	case ForwardChange:
 		j, err := json.Marshal(q.change)
+		if err != nil {
+			return nil, err
+		}
+		b = append(b, j...)
+	case ForwardCompare:
+		j, err := json.Marshal(q.comparison)
 		if err != nil {
 			return nil, err
 		}
@@ -125,6 +136,10 @@ func decodeRequest(data []byte) (request, error) {
 		if err := json.Unmarshal(body, &q.change); err != nil {
 			return request{}, fmt.Errorf("%w: %w", ErrRequest, err)
 		}
+	case ForwardCompare:
+		if err := json.Unmarshal(body, &q.comparison); err != nil {
+			return request{}, fmt.Errorf("%w: %w", ErrRequest, err)
+		}
 	default:
 		return request{}, fmt.Errorf("%w: kind %d", ErrRequest, q.kind)
 	}
@@ -147,14 +162,15 @@ var answerCodes = [...]struct {
 const otherRefusal = 255
 
 type answerMsg struct {
-	index uint64 // of the entry, or of the read
-	err   error
+	index  uint64      // of the entry, or of the read; the verdict of a comparison
+	leader ipam.NodeID // that has made a comparison
+	err    error
 }
 
 func (a answerMsg) encode() []byte {
 	b := binary.BigEndian.AppendUint64([]byte{forwardVersion, 0}, a.index)
 	if a.err == nil {
-		return b
+		return append(b, a.leader...)
 	}
 	b[1] = otherRefusal
 	for _, c := range answerCodes {
@@ -181,6 +197,7 @@ func decodeAnswer(b []byte) (answerMsg, error) {
 	}
 	a := answerMsg{index: binary.BigEndian.Uint64(b[2:])}
 	if b[1] == 0 {
+		a.leader = ipam.NodeID(b[answerHead:])
 		return a, nil
 	}
 	e := &leaderError{text: string(b[answerHead:]), kind: ErrRefused}

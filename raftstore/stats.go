@@ -34,6 +34,9 @@ type Stats struct {
 	DiskHung      bool          // for so long that this node neither leads nor follows: others elect a leader
 	DiskError     error         // why the last write failed; nil: it did not
 	FSMError      error         // why Raft was stopped on this node; nil: it was not
+	// DivergedFrom is the leader that this node refuses to follow, because that leader lacks entries that this node has
+	// applied. It is empty on a healthy node.
+	DivergedFrom ipam.NodeID
 
 	// Of a follower, whose State is "following":
 	Following ipam.NodeID   // the server; "": none at present
@@ -75,7 +78,7 @@ func (s *Store) QuickStats() Stats {
 		return s.following.stats()
 	}
 	now := time.Now()
-	st := Stats{State: "starting", FSMError: s.fsm.err()}
+	st := Stats{State: "starting", FSMError: s.fsm.err(), DivergedFrom: s.history.divergedFrom()}
 	if st.DiskError = s.openError(); st.DiskError == nil {
 		st.DiskBusy, st.DiskError = s.files.bolt.condition(now)
 	}

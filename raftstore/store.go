@@ -28,13 +28,13 @@ type Store struct {
 	following *follower                // nil: a member of Raft
 	followed  atomic.Pointer[followed] // nil: it is not served at present
 
-	tagBase  [8]byte // of this process's tags
-	tagCount atomic.Uint64
+	tagBase [8]byte // of this process's tags
 
 	reloading sync.Mutex // serialises reload
 	activity  activity
 	admission admission
 	absent    absences
+	history   historyStatus
 	levelOf   func(entry []byte) (level int, what string, err error) // ipam.EntryLevel; tests have commands of their own
 
 	mu        sync.Mutex // guards the block
@@ -178,6 +178,7 @@ func (s *Store) Run(ctx context.Context) error {
 	tasks.Go(func() { s.keepTopologySaved(tctx, r) })
 	tasks.Go(func() { s.lead(tctx, r) })
 	tasks.Go(func() { s.keepCurrent(tctx, r) })
+	tasks.Go(func() { s.watchHistory(tctx) })
 	if s.cfg.Followers != nil {
 		tasks.Go(func() { s.serveFollowers(tctx, r) })
 	}
@@ -212,11 +213,17 @@ func (s *Store) Run(ctx context.Context) error {
 
 // start starts the library. The latest snapshot has been restored when it returns.
 func (s *Store) start() (*raft.Raft, error) {
+	cache, err := raft.NewLogCache(512, s.files.log)
+	if err != nil {
+		return nil, err
+	}
+	s.log = cache
+	guard := &logGuard{LogCache: cache, s: s}
 	var trans raft.Transport
 	if s.cfg.Streams == nil {
 		_, trans = raft.NewInmemTransport(raft.ServerAddress(s.cfg.Address))
 	} else {
-		s.trans = newTransport(s.cfg, s.files.bolt.hung, &s.activity)
+		s.trans = newTransport(s.cfg, s.files.bolt.hung, &s.activity, guard)
 		s.fsm.hint = func(index, term uint64) {
 			s.trans.hintAll(index, term)
 			s.activity.signal() // a member's address or role may have changed
@@ -224,14 +231,9 @@ func (s *Store) start() (*raft.Raft, error) {
 		s.files.log.stored = s.trans.stored
 		trans = s.trans
 	}
-	cache, err := raft.NewLogCache(512, s.files.log)
-	if err != nil {
-		return nil, err
-	}
-	s.log = cache
 	s.fsm.restored = s.forgetLog
 	s.files.log.damaged = s.fsm.stop
-	r, err := raft.NewRaft(s.cfg.raft(), s.fsm, cache, &voteStore{StableStore: s.files.bolt}, s.files.snapshots, trans)
+	r, err := raft.NewRaft(s.cfg.raft(), s.fsm, guard, &voteStore{StableStore: s.files.bolt}, s.files.snapshots, trans)
 	if err != nil {
 		if s.trans != nil {
 			err = errors.Join(err, s.trans.Close())

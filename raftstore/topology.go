@@ -28,12 +28,14 @@ const (
 	finalSnapshotTimeout = time.Second
 )
 
-// changesTopology reports whether an entry has changed nodes, subnets, networks, settings or tokens. A node that starts
-// without a leader needs them for its routes, and must not bring back a node or a grant that was removed.
+// changesTopology reports whether an entry has changed nodes, subnets, networks, settings, tokens or reservations. A
+// node that starts without a leader needs them for its routes, and must not bring back a node or a grant that was
+// removed. A restarted node also notices a leader's rollback only by the entries that its snapshot covers.
 func changesTopology(deltas []ipam.Delta) bool {
 	return slices.ContainsFunc(deltas, func(d ipam.Delta) bool {
 		switch d.(type) {
-		case ipam.ClusterPut, ipam.NodePut, ipam.SubnetPut, ipam.NetworkPut, ipam.NetworkRemoved, ipam.TokenPut:
+		case ipam.ClusterPut, ipam.NodePut, ipam.SubnetPut, ipam.NetworkPut, ipam.NetworkRemoved, ipam.TokenPut,
+			ipam.ReservationPut, ipam.ReservationRemoved:
 			return true
 		}
 		return false

@@ -37,6 +37,7 @@ type transport struct {
 	raft     atomic.Pointer[raft.Raft] // nil until the library has been started
 	hung     func() bool               // the disk hangs
 	requests chan raft.RPC             // from receive to the library
+	guard    *logGuard
 
 	activity  *activity
 	lastIndex atomic.Uint64 // of the last append to the log
@@ -50,10 +51,10 @@ type transport struct {
 }
 
 // newTransport makes a transport; hung says whether the disk hangs.
-func newTransport(cfg Config, hung func() bool, a *activity) *transport {
+func newTransport(cfg Config, hung func() bool, a *activity, guard *logGuard) *transport {
 	t := &transport{
 		local: raft.ServerAddress(cfg.Address), streams: newStreams(cfg.Streams), ended: make(chan struct{}), hung: hung,
-		requests: make(chan raft.RPC), activity: a, lateAfter: cfg.HeartbeatTimeout / 10,
+		requests: make(chan raft.RPC), guard: guard, activity: a, lateAfter: cfg.HeartbeatTimeout / 10,
 		heartbeatsSuffice: cfg.HeartbeatTimeout/2 <= cfg.LeaderLeaseTimeout, // they are at most a fifth of it apart
 	}
 	t.contacts = newContacts(raft.ServerID(cfg.NodeID), cfg.Logger)
@@ -118,6 +119,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	} else if err := t.waitAnswering(id, req.Term); err != nil {
 		return err
 	}
+	t.guard.addChecksum(req)
 	acked, sent := t.contacts.matched(id, req.Term), time.Now()
 	err := t.NetworkTransport.AppendEntries(id, target, req, resp)
 	t.record(id, req, resp, acked, sent, err)
@@ -152,6 +154,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	if err := t.waitAnswering(id, req.Term); err != nil {
 		return err
 	}
+	t.guard.addSnapshotChecksum(req)
 	sent := time.Now()
 	err := t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)
 	if err != nil {

@@ -77,7 +77,8 @@ var rules = []Rule{
 	// The token is the right; members pass it on.
 	{Procedure: peerv1connect.JoinJoinProcedure, ServerRaft: Allow, Server: Allow, NodeRaft: Allow, Node: Allow, Nobody: Allow},
 
-	itself(peerv1connect.PeerForwardProcedure), // as CheckForward says
+	// CheckForward decides.
+	{Procedure: peerv1connect.PeerForwardProcedure, ServerRaft: Own, Server: Own, NodeRaft: Own, Node: Own, Unknown: Own},
 	members(peerv1connect.PeerFetchStateProcedure),
 	members(peerv1connect.PeerFollowersProcedure),
 	itself(peerv1connect.PeerAnnounceProcedure),

@@ -19,6 +19,11 @@ import (
 // judged the request by the follower's certificate, and could itself ask for all that
 // a server may. So the request is judged as a server's that the follower is.
 func CheckForward(c Caller, f raftstore.Forwarded) error {
+	// A rolled-back leader does not know the nodes that have joined since, and they must be able to find that out.
+	comparesOwnHistory := f.Kind == raftstore.ForwardCompare && !f.PassedOn
+	if err := outside(c); err != nil && !comparesOwnHistory {
+		return err
+	}
 	if f.PassedOn {
 		if c.Role != api.RoleServer || !c.Raft {
 			return denied(c, "node %s forwarded a request, but only servers may forward", c.Name)
@@ -29,7 +34,7 @@ func CheckForward(c Caller, f raftstore.Forwarded) error {
 		return denied(c, "node %s sent a request on behalf of node %s", c.Name, f.Node.Short())
 	}
 	switch f.Kind {
-	case raftstore.ForwardRead:
+	case raftstore.ForwardRead, raftstore.ForwardCompare:
 		return nil
 	case raftstore.ForwardChange:
 		return checkGrant(c, changeGrant(c.Role, f.Change.Op), f.Change.Node, string(f.Change.Op))

@@ -153,6 +153,26 @@ func TestCheckForward(t *testing.T) {
 	}
 }
 
+// TestForwardOfUnknownNode: a node that the state does not know may compare its own history, and nothing else.
+func TestForwardOfUnknownNode(t *testing.T) {
+	t.Parallel()
+	unknown := Caller{Node: beta, Name: "beta", Role: api.RoleServer, Raft: true, Membership: Unknown}
+	if err := CheckForward(unknown, raftstore.Forwarded{Kind: raftstore.ForwardCompare, Node: beta}); err != nil {
+		t.Errorf("its own comparison: %v", err)
+	}
+	for _, f := range []raftstore.Forwarded{
+		{Kind: raftstore.ForwardCompare, Node: alpha},
+		{Kind: raftstore.ForwardCompare, Node: alpha, PassedOn: true},
+		{Kind: raftstore.ForwardRead, Node: beta},
+		{Kind: raftstore.ForwardChange, Node: beta, Change: raftstore.Change{Op: raftstore.ChangeAdd, Node: beta}},
+		{Kind: raftstore.ForwardPropose, Node: beta, Envelope: ipam.Envelope{Commands: []ipam.Command{ipam.ClaimSubnet{Node: beta}}}},
+	} {
+		if CheckForward(unknown, f) == nil {
+			t.Errorf("allowed: %+v", f)
+		}
+	}
+}
+
 // TestForwardOwnRouter: a node names its own router, and no other's.
 func TestForwardOwnRouter(t *testing.T) {
 	t.Parallel()

@@ -149,7 +149,9 @@ func (h *handler) Forward(ctx context.Context, m *peerv1.ForwardRequest) (*peerv
 		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "%w", err))
 	}
 	if err := CheckForward(c, f); err != nil {
-		h.log.Warn("forwarded request refused", "node", c.Name, "id", c.Node, "err", err)
+		if c.Membership != Unknown { // An unknown node may still be joining, and retries.
+			h.log.Warn("forwarded request refused", "node", c.Name, "id", c.Node, "err", err)
+		}
 		return nil, rpc.Error(err)
 	}
 	answer, err := h.backend.Forward(ctx, m.GetRequest())

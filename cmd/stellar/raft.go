@@ -67,7 +67,7 @@ func (a *app) raftPeersCommand() *cobra.Command {
 		Use: "peers", Short: "List the Raft members", Args: cobra.NoArgs,
 		Long: "Asks the leader and each member, and works without a leader too. STATE is leader, follower,\n" +
 			"candidate, silent (does not answer), stalled (answers, but stores no new entries, as with a\n" +
-			"full disk) or regressed (lost entries that it had acknowledged).\n\n" +
+			"full disk) or diverged (has applied entries that the leader lacks, as after a rollback).\n\n" +
 			"LAST-CONTACT is the time since the member and a leader last heard each other. Without a\n" +
 			"leader, TRAILS-LEADER-BY counts from the longest log among the members that answer.",
 	}

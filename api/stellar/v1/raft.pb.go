@@ -109,8 +109,8 @@ type RaftPeer struct {
 	Id      string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// leader, follower, candidate; silent: does not answer the leader; stalled:
-	// answers, but stores no new entries; regressed: has lost entries that it had
-	// acknowledged. Empty: not known.
+	// answers, but stores no new entries; diverged: has applied entries that the
+	// leader lacks. Empty: not known.
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	Voter bool   `protobuf:"varint,5,opt,name=voter,proto3" json:"voter,omitempty"`
 	// 0: not known.

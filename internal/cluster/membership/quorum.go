@@ -28,13 +28,13 @@ type RaftMember struct {
 	Eligible bool
 }
 
-// Answers reports whether the member is in contact with the leader, and has its acknowledged entries.
-func (m RaftMember) Answers() bool {
-	return m.State != "" && m.State != api.RaftSilent && m.State != api.RaftRegressed
-}
+// Answers reports whether the member is in contact with the leader.
+func (m RaftMember) Answers() bool { return m.State != "" && m.State != api.RaftSilent }
 
 // Available reports whether the member can help to commit an entry now.
-func (m RaftMember) Available() bool { return m.Answers() && m.State != api.RaftStalled }
+func (m RaftMember) Available() bool {
+	return m.Answers() && m.State != api.RaftStalled && m.State != api.RaftDiverged
+}
 
 // isSpare reports whether the member would get a vote that became free.
 func (m RaftMember) isSpare() bool { return !m.Voter && m.Eligible && m.Available() }

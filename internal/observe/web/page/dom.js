@@ -93,7 +93,7 @@ export function clock(when) {
 const grades = {
   ok: ['OK', 'alive', 'answered', 'ok', 'attached', 'ready', 'held', 'leader', 'follower', 'attach', 'free', 'bound', 'shared', 'unreachable', 'running', 'healthy', 'answering'],
   warn: ['WARN', 'not ready', 'provisional', 'pending', 'retrying', 'joining', 'unknown', 'draining', 'candidate', 'missing', 'not-adjacent', 'stray', 'quarantined', 'removed', 'repair', 'starting', 'paused'],
-  err: ['ERR', 'dead', 'machine does not answer', 'rejected', 'reject', 'lost', 'fenced', 'silent', 'stalled', 'regressed', 'conflict', 'crashed', 'restarting', 'unhealthy', 'refusing', 'detached'],
+  err: ['ERR', 'dead', 'machine does not answer', 'rejected', 'reject', 'lost', 'fenced', 'silent', 'stalled', 'diverged', 'conflict', 'crashed', 'restarting', 'unhealthy', 'refusing', 'detached'],
 };
 const calm = new Set(['bound', 'free', 'shared', 'follower', 'unreachable', 'detach']);
 
