@@ -125,6 +125,7 @@ const (
 const (
 	CheckStore            = "store"
 	CheckRaft             = "raft"
+	CheckHistory          = "history"
 	CheckMembership       = "membership"
 	CheckCertificate      = "certificate"
 	CheckDNS              = "dns"

@@ -96,6 +96,7 @@ var Kinds = []Kind{
 	{Code: DataDir},
 	{Code: Clock, Scope: SeveralNodes},
 	{Code: CheckStore, Traits: BeforeStart},
+	{Code: CheckHistory, Traits: BeforeStart | KeepsReady},
 	{Code: CheckRaft, Traits: NormalAfterJoin},
 	{Code: CheckMembership, Traits: BeforeStart},
 	{Code: CheckCertificate},

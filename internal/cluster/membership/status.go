@@ -37,6 +37,8 @@ func (n *Member) checkRaft(add AddCheck) {
 	switch {
 	case s.FSMError != nil:
 		add(cause.CheckRaft, api.Err, fmt.Sprintf("stopped: %v", s.FSMError), stoppedHint(s.FSMError))
+	case s.DivergedFrom != "":
+		add(cause.CheckRaft, api.Warn, fmt.Sprintf("stays at index %d, because the leader's history differs", s.AppliedIndex))
 	case s.State == "following" && s.Following == "":
 		add(cause.CheckRaft, api.Warn, "follows no server: none is reachable; using the last known state")
 	case s.State == "following":
@@ -47,6 +49,8 @@ func (n *Member) checkRaft(add AddCheck) {
 	switch {
 	case n.OutOfRaft():
 		add(api.CheckLeader, api.Warn, "no leader contacts this node, because it was removed from Raft")
+	case s.DivergedFrom != "":
+		add(api.CheckLeader, api.Warn, "this node has stopped following the leader "+n.NameOf(s.DivergedFrom))
 	case s.Leader == "":
 		add(api.CheckLeader, api.Warn, n.leaderless()+n.leaderHint())
 	default:
@@ -135,6 +139,7 @@ func (n *Self) Report(add AddCheck) {
 
 // Report adds the checks of Raft, the disk and the fence to `stellar status`.
 func (n *Member) Report(ctx context.Context, add AddCheck) {
+	n.checkHistory(add)
 	n.checkRaft(add)
 	n.checkQuorum(ctx, add)
 	n.checkDisk(add)

@@ -114,6 +114,9 @@ func (n *Member) noLeaderHint() string {
 	if n.OutOfRaft() {
 		return "this node was removed from Raft; to bring it back: `" + n.reenterFix() + "`"
 	}
+	if n.Diverged() {
+		return "the leader was rolled back; `stellar status` prints the recovery"
+	}
 	return strings.TrimSuffix("`stellar check` names the cause; "+n.TakeoverHint(), "; ")
 }
 

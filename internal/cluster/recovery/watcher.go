@@ -161,6 +161,10 @@ func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
 				w.finder.noteVotersOf(ctx, id, address, s)
 			}
 			w.giveUpIfRefused(err)
+			if s.Membership == peerapi.Member && w.member.Diverged() {
+				// A restore keeps this node in Raft, but cannot continue its log. So any later generation leaves it behind.
+				s.Membership = peerapi.Unknown
+			}
 			since, verdict := evaluateAnswer(s, err, own)
 			if errors.Is(verdict, membership.ErrLeftBehind) && w.noteRival(since) {
 				return

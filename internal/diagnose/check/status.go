@@ -27,11 +27,12 @@ func (j *judgement) agent() {
 func (j *judgement) explainsStatus(c api.Check) bool {
 	storeFails := slices.ContainsFunc(j.f.Status, func(c api.Check) bool { return c.Name == cause.CheckStore && c.State == api.Err })
 	diskStopsStore := storeFails && j.f.Machine.hasBadDisk()
+	diverged := slices.ContainsFunc(j.f.Status, func(c api.Check) bool { return c.Name == cause.CheckHistory })
 	switch c.Name {
 	case cause.CheckStore:
 		return diskStopsStore
-	case api.CheckLeader: // The fix for a missing leader, a recovery, would do harm in both cases.
-		return (diskStopsStore && j.f.Server) || j.f.OutOfRaft
+	case api.CheckLeader: // The fix for a missing leader, a recovery of this node, would do harm in these cases.
+		return (diskStopsStore && j.f.Server) || j.f.OutOfRaft || diverged
 	case cause.Kernel, cause.FastPath: // The probe of the kernel's features may have found the cause.
 		return j.has([]string{c.Name}, "")
 	}
