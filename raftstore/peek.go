@@ -65,7 +65,7 @@ func replayCopy(cfg Config) (*ipam.State, Survivor, error) {
 		dir, err = os.MkdirTemp("", "stellar-peek-")
 	}
 	if err == nil {
-		defer os.RemoveAll(dir)
+		defer func() { _ = os.RemoveAll(dir) }() // A copy that stays behind does no harm.
 		err = copyForPeek(cfg.Dir, dir)
 	}
 	if err != nil {
