@@ -188,8 +188,15 @@ func wantNoLoss(t testing.TB, what string, lost func() (int, int)) {
 	t.Logf("%s: %d of %d pings lost", what, missing, sent)
 }
 
-// TestAnswersCounted: one hole is one lost packet, wherever it is.
-func TestAnswersCounted(t *testing.T) {
+// TestPinging checks the helper with which the other tests count lost packets.
+func TestPinging(t *testing.T) {
+	t.Parallel()
+	t.Run("counts the answers", testAnswersCounted)
+	t.Run("sees one lost packet", testPingingSeesOneLost)
+}
+
+// testAnswersCounted: one hole is one lost packet, wherever it is.
+func testAnswersCounted(t *testing.T) {
 	text := func(from, to int, without ...int) string {
 		var out strings.Builder
 		holes := map[int]bool{}
@@ -238,8 +245,8 @@ func TestAnswersCounted(t *testing.T) {
 	}
 }
 
-// TestPingingSeesOneLost: the kernel drops one packet, the last ones, none.
-func TestPingingSeesOneLost(t *testing.T) {
+// testPingingSeesOneLost: the kernel drops one packet, the last ones, none.
+func testPingingSeesOneLost(t *testing.T) {
 	t.Parallel()
 	lan := testx.NewLAN(t, 1)
 	host := lan.Hosts[0]
