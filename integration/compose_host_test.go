@@ -95,7 +95,7 @@ func TestFixedAddresses(t *testing.T) {
 		t.Errorf("an address outside the node's subnet: %v", r)
 	}
 	b.cli("network", "set", "media", "--add-subnet", "10.21.0.0/16")
-	other.start("far", "stellar.io/network=media")
+	other.in("media", "far")
 	b.gets("low", map[string]string{"high": "high"})
 }
 
