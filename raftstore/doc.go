@@ -20,6 +20,8 @@
 //   - A node may follow any member of Raft instead of being one (InitFollow): the same
 //     entries in the same order, or a snapshot, lead to the same state at the same
 //     index, and all that is said here of nodes that do not lead holds for it.
+//   - A node applies no entry on top of another history. If the leader lacks entries that the node has applied, as after
+//     a rollback, the node keeps its state, and Stats.DivergedFrom and the leader's DivergedPeers say so.
 //   - Membership changes that would lose the quorum are refused with the arithmetic.
 //     A voter counts only while it stores entries. The leader keeps the voters
 //     (Config.Voters) by itself; it gives a dead voter's vote to a spare, and never
@@ -40,4 +42,5 @@
 //	backups/     what SnapshotRestore has saved before it restored
 //
 // That of a follower holds store.json and state.snapshot, what it knew a moment ago.
+// position.json identifies the last command of that state.
 package raftstore
