@@ -122,7 +122,7 @@ func (n *Member) CheckQuorumWithout(ctx context.Context, id ipam.NodeID, force b
 	}
 	if !force && available < voters/2+1 {
 		return api.Errorf(api.CodeConflict, "removal would lose quorum: %s left, %d available, %d required", plural.Count(voters, "voter"), available, voters/2+1).
-			WithHint("repair the voters that `stellar raft peers` shows as silent, stalled or diverged, or remove those first")
+			WithHint("`stellar raft peers` shows which voters are silent, stalled or diverged, and `stellar check` on each prints the fix; remove dead voters first")
 	}
 	return nil
 }

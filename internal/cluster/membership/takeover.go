@@ -115,7 +115,7 @@ func (n *Member) noLeaderHint() string {
 		return "this node was removed from Raft; to bring it back: `" + n.reenterFix() + "`"
 	}
 	if n.Diverged() {
-		return "the leader was rolled back; `stellar status` prints the recovery"
+		return "the leader was rolled back; `stellar status` prints the fix"
 	}
 	return strings.TrimSuffix("`stellar check` names the cause; "+n.TakeoverHint(), "; ")
 }

@@ -227,7 +227,7 @@ func (f *finder) approach(ctx context.Context, probe *peer.Port, server pki.Iden
 		_, err := peerapi.NewClient(probe.HTTPClient(server.Node), "https://"+address, server.Name).Claim(ctx, claim)
 		return err
 	case f.isUnknown(server.Node) && f.member.Book.TypedServers()[server.Node] == "":
-		f.log.Info("no control node is left, and an unknown one answers", "node", server.Name, "id", server.Node.Short(), "address", address)
+		f.log.Info("no known control node answers, but a new one does", "node", server.Name, "id", server.Node.Short(), "address", address)
 		f.member.Book.Typed(server.Node, address, true)
 		return f.member.Book.Save()
 	}

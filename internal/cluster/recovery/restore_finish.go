@@ -202,7 +202,7 @@ func (w *Watcher) checkRestore(add membership.AddCheck) {
 		return
 	}
 	if w.hasLostSubnet() && !w.member.Reclaiming() {
-		add(cause.CheckRestore, api.Warn, "this node takes another subnet as soon as none of its containers runs", "stop the containers that `stellar ps` lists")
+		add(cause.CheckRestore, api.Warn, "this node must change its subnet, and waits until its containers have stopped", "stop the containers that `stellar ps` lists")
 		return
 	}
 	p := w.ReclaimProgress()

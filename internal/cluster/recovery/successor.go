@@ -167,7 +167,7 @@ func (w *Watcher) replaceLostSubnet(ctx context.Context) error {
 }
 
 // refusedRestoreFix is the fix for refusedRestore.
-const refusedRestoreFix = "keep that node's state, which is newer than the backup; if it has no leader, `stellar check` there prints the recovery"
+const refusedRestoreFix = "use the running control node, whose state is newer than the backup; if it has no leader, `stellar check` there prints the fix"
 
 // refusedRestore describes a restore that a survivor has refused. refusal is a result of controlNodeRefusal.
 func refusedRestore(name, refusal string) string {
