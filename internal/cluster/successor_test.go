@@ -53,10 +53,9 @@ func TestRestoreOfRemovedNode(t *testing.T) {
 	if err := leader.stop(); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "the worker misses its leader", func() error {
-		_, err := n.RestoreServer(t.Context(), b, false)
-		return err
-	})
+	if _, err := n.RestoreServer(t.Context(), b, false); err != nil { // The worker has not missed its leader yet.
+		t.Fatal(err)
+	}
 	restored := serveRestored(t, cfg.DataDir)
 	if id := restored.Identity(); id.ID == old || id.Name != "old" || !restored.p.Node(old).Removed {
 		t.Errorf("restored as %+v", id)

@@ -48,7 +48,7 @@ func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (api.R
 	found, err := l.findSurvivors(ctx, b, id, 0)
 	if err == nil && found.removed {
 		id = successorOf(id)
-		found, err = l.findSurvivors(ctx, b, id, max(found.generation, b.Info.Generation)+1)
+		found, err = l.askAsSuccessor(ctx, b, id, max(found.generation, b.Info.Generation)+1)
 	}
 	if err != nil {
 		return api.RestoredServer{}, err

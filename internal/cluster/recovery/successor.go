@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
@@ -25,6 +27,24 @@ import (
 func successorOf(id membership.Identity) membership.Identity {
 	id.ID, id.Former = ipam.NodeID(membership.RandomID()), append(slices.Clone(id.Former), id.ID)
 	return id
+}
+
+// refusalGrace is how long a refusal must last before a restore fails. A survivor needs some seconds to notice that its
+// control nodes are gone, and refuses a successor until then.
+const refusalGrace = 8 * time.Second
+
+// askAsSuccessor is findSurvivors for a successor. It repeats a refused query for refusalGrace.
+func (l *Local) askAsSuccessor(ctx context.Context, b *Backup, id membership.Identity, generation uint64) (survivors, error) {
+	deadline := time.Now().Add(refusalGrace)
+	for {
+		found, err := l.findSurvivors(ctx, b, id, generation)
+		if err != nil || found.refusal == "" || time.Now().After(deadline) {
+			return found, err
+		}
+		if !chans.Sleep(ctx, time.Second) {
+			return found, ctx.Err()
+		}
+	}
 }
 
 // renewal is a request to restart the restored server with a new ID.
@@ -182,11 +202,15 @@ func controlNodeRefusal(err error) string {
 	return ""
 }
 
-// giveUpIfRefused ends the restore if err is a survivor's refusal, and no survivor has accepted this successor yet.
-// Otherwise the successor would take the cluster over at the next outage of its control nodes.
+// giveUpIfRefused ends the restore if survivors have refused this successor for refusalGrace, and none has accepted it
+// yet. Otherwise the successor would take the cluster over at the next outage of its control nodes.
 func (w *Watcher) giveUpIfRefused(err error) {
 	refusal := controlNodeRefusal(err)
 	if refusal == "" {
+		return
+	}
+	w.firstRefusal.CompareAndSwap(nil, new(time.Now()))
+	if time.Since(*w.firstRefusal.Load()) < refusalGrace {
 		return
 	}
 	err = w.updateRestore(func(r *restoreRecord) {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
@@ -135,11 +136,18 @@ func TestRefusedSuccessorGivesUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		accepted.giveUpIfRefused(refusal)
+		time.Sleep(refusalGrace)
+		accepted.giveUpIfRefused(refusal)
 		if accepted.Fenced() != nil {
 			t.Error("the server has abandoned a survivor that it had accepted")
 		}
 
 		_, p := successor(t)
+		p.giveUpIfRefused(refusal)
+		if p.Fenced() != nil {
+			t.Error("the server has given up before the survivor could miss its leader")
+		}
+		time.Sleep(refusalGrace)
 		p.giveUpIfRefused(refusal)
 		var said string
 		p.checkRestore(func(_ string, _ api.CheckState, reason string, _ ...string) { said = reason })

@@ -38,6 +38,8 @@ type Watcher struct {
 	renewals   chan renewal  // holds a request for a new ID
 	superseded atomic.Bool   // another machine runs as this server, in a later generation
 	replaced   chan struct{} // signalled when the whole state was replaced
+
+	firstRefusal atomic.Pointer[time.Time] // when a survivor first refused this node as a successor
 }
 
 // NewWatcher returns a Watcher for m, which must represent the same node as l. It may be called before m is open.
