@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
 )
 
@@ -36,22 +37,27 @@ func (w *written) add(logs []*raft.Log) {
 
 // boundLog takes a snapshot when more has been appended since its last one than the log
 // may have, and lets fewer entries stay when they are large. Other snapshots do not reset
-// that count, because they leave TrailingLogs entries of any size.
+// that count, because they leave TrailingLogs entries of any size. A failed snapshot is retried.
 func (s *Store) boundLog(ctx context.Context, r *raft.Raft) {
 	interval := min(sizeLook, s.cfg.SnapshotInterval)
 	var bytes, entries uint64 // what had been written by its last snapshot
-	for chans.Wait(ctx, chans.NextTick(interval)) {
+	for failures := 0; chans.Wait(ctx, chans.NextTick(interval)); {
 		w := &s.files.bolt.written
 		grown, more := w.bytes.Load()-bytes, w.entries.Load()-entries
 		if grown < s.cfg.LogBytes || grown < 2*s.snapshotSize() {
 			continue
 		}
 		s.keepTrailing(r, min(s.cfg.TrailingLogs, max(leastTrailing, s.cfg.LogBytes/(grown/more))))
-		if err := snapshotNow(ctx, r); err != nil {
-			s.cfg.Logger.Debug("the log is large, and no snapshot could be taken", "bytes", grown, "error", err)
-		}
+		err := snapshotNow(ctx, r)
 		// The library's next snapshots are for small entries again.
 		s.keepTrailing(r, s.cfg.TrailingLogs)
+		if err != nil {
+			s.cfg.Logger.Debug("the log is large, and no snapshot could be taken", "bytes", grown, "error", err)
+			chans.Sleep(ctx, backoff.Delay(failures, interval/2, maxSnapshotPause))
+			failures++
+			continue
+		}
+		failures = 0
 		bytes, entries = w.bytes.Load(), w.entries.Load()
 	}
 }

@@ -1,6 +1,9 @@
 package raftstore
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -89,6 +92,41 @@ func testFrequentSnapshotsBoundTheLog(t *testing.T) {
 	}
 	// The log keeps about LogBytes, and as much again may have come since.
 	if kept, most := n.Stats().LastIndex-first, uint64(2*logBytes/entryCost); kept > most {
+		t.Errorf("the log has %d entries, want at most %d", kept, most)
+	}
+}
+
+// TestLogIsBoundedAfterFailedSnapshot writes nothing more after the snapshot that should have cut the log has failed.
+func TestLogIsBoundedAfterFailedSnapshot(t *testing.T) {
+	simulate(t, testLogIsBoundedAfterFailedSnapshot)
+}
+
+func testLogIsBoundedAfterFailedSnapshot(t *testing.T) {
+	const logBytes = 32 << 10
+	const most = logBytes / entryCost
+	b := newBed(t, func(c *Config) { c.LogBytes = logBytes })
+	b.form(1, 1)
+	n := b.nodes[0]
+	snapshots := filepath.Join(n.Store.cfg.Dir, "snapshots")
+	if err := errors.Join(os.Rename(snapshots, snapshots+".away"), os.WriteFile(snapshots, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 2 * most {
+		update := ipam.UpdateNode{Node: n.id, Address: n.address, Version: ipam.VersionOf(strings.Repeat("v", 1+i%2))}
+		if _, err := n.Propose(t.Context(), ipam.Envelope{Commands: []ipam.Command{update}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	time.Sleep(3 * sizeLook)
+	if err := errors.Join(os.Remove(snapshots), os.Rename(snapshots+".away", snapshots)); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(maxSnapshotPause)
+	first, err := n.log.FirstIndex()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if kept := n.Stats().LastIndex - first; kept > most {
 		t.Errorf("the log has %d entries, want at most %d", kept, most)
 	}
 }
