@@ -38,7 +38,7 @@ func (m *machine) fenceClone(site *lanSite, host int) *machine {
 	m.awaitReady()
 
 	clone.atSite(site, host) // before the clone takes the name, from which its MAC address derives
-	clone.name = m.name
+	clone.name, clone.mayLog = m.name, m.mayLog
 	clone.host.Run(m.t, "cp", "-a", filepath.Join(data, "data"), clone.dir)
 	for _, each := range []*machine{m, clone} {
 		// The kernel's own ARP requests would make the copies alternate too, but only after up to a minute.
@@ -55,7 +55,6 @@ func (m *machine) fenceClone(site *lanSite, host int) *machine {
 // message's fix turns the clone into a new node.
 func (m *machine) outlivesClone(site *lanSite, host int, server *machine, serverAddress string) {
 	m.t.Helper()
-	server.mayLog = "has lost entries" // One copy lacks the entries that the other has acknowledged.
 	clone := m.fenceClone(site, host)
 	server.leased(m.serve("after-fence"))
 
