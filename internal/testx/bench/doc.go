@@ -98,7 +98,8 @@ func (r Report) measuredOn(figures []figure) string {
 	for _, f := range figures {
 		names = append(names, f.source)
 	}
-	return "on " + strings.Join(r.machines(names, func(m Machine) string { return m.CPU }), " and ") + " "
+	describe := func(m Machine) string { return m.CPU + ", Linux " + m.withoutKernelSuffix().Kernel }
+	return "on " + strings.Join(r.machines(names, describe), " and ") + " "
 }
 
 func (r Report) tables(rows map[string]Row) string {

@@ -112,7 +112,7 @@ func TestRenderMachines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"* other, 4 cores", "* c, 2 cores", "## Docker 28\n\n| on other |", "## Cluster\n\n| on c |", "on 2 cores, Linux 6.1.0 and 4 cores, Linux 6.1.0 |"} {
+	for _, want := range []string{"* other, 4 cores", "* c, 2 cores", "## Docker 28\n\n| on other, Linux 6.1.0 |", "## Cluster\n\n| on c, Linux 6.1.0 |", "on 2 cores, Linux 6.1.0 and 4 cores, Linux 6.1.0 |"} {
 		if text := doc.Page + doc.Benchmarks + doc.Headline; !strings.Contains(text, want) {
 			t.Errorf("no %q in:\n%s", want, text)
 		}
