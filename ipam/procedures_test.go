@@ -221,7 +221,8 @@ func procedures() []procedure {
 		name: "recover a survivor", sections: []string{"A majority of the voters is lost", "The first of two control nodes is lost"},
 		do: func(t *testing.T, h history) *State { return reclaim(t, merged(t, h.now, New()), h.now, 2, 3, 4) },
 	}, {
-		name: "recover an old copy", sections: []string{"All control nodes are lost", "Restore a copy of the data directory"}, do: recovered,
+		name: "recover an old copy", do: recovered,
+		sections: []string{"All control nodes are lost", "Restore a copy of the data directory", "A control node was rolled back"},
 		want: outcome{
 			"access": "-staging internal +staging", "allowFrom": "-late private -staging none +late none +staging private",
 			"grants": "-5432", "settings": "-name/db=192.0.2.8 +name/db=192.0.2.7", "reservations": "-vpn", "tokens": "-4 void",
