@@ -143,6 +143,8 @@ func TestThirdNodeReportsCopy(t *testing.T) {
 	t.Parallel()
 	a := serveNode(t, "a", nil)
 	id, generation := ipam.NodeID(membership.RandomID()), a.p.Greeting()
+	// An unknown server of a later generation would be refused as the successor of a removed node.
+	noError(t, a.p.Ensure(t.Context(), ipam.RegisterNode{Node: id, Name: "copied", MachineID: membership.RandomID(), Mode: ipam.ModeBridge}))
 	first := a.startBareAgent(t, id, ipam.RoleServer, generation)
 	restored := a.startBareAgent(t, id, ipam.RoleServer, generation+1)
 	time.Sleep(2 * time.Millisecond) // Starts are ordered to the millisecond.

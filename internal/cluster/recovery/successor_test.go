@@ -32,6 +32,7 @@ func renewed(t *testing.T, p testMember) testMember {
 	if err := p.renewID(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	time.Sleep(time.Second) // A restart takes time, and each replaced store is named after the time of its replacement.
 	next, _ := runStore(t, mustLoad(t, *p.Config()))
 	if _, later, err := next.AwaitSubnet(t.Context()); later || err != nil {
 		t.Fatalf("claim: %v, %v", later, err)
