@@ -303,7 +303,8 @@ func TestRequestWithoutChecksum(t *testing.T) {
 		send := func(previousTerm uint64) (raft.AppendEntriesResponse, error) {
 			req := raft.AppendEntriesRequest{
 				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(leader.address)},
-				Leader:    []byte(leader.address), Term: last.term, PrevLogEntry: last.index, PrevLogTerm: previousTerm,
+				Leader:    []byte(leader.address), //nolint:staticcheck // That release fills the deprecated field.
+				Term:      last.term, PrevLogEntry: last.index, PrevLogTerm: previousTerm,
 			}
 			var resp raft.AppendEntriesResponse
 			err := leader.trans.NetworkTransport.AppendEntries(raft.ServerID(member.id), raft.ServerAddress(member.address), &req, &resp)
