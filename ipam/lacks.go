@@ -1,7 +1,7 @@
 package ipam
 
 // Lacks reports whether s is missing a change that earlier contains. Both states must belong to one generation of one
-// cluster, and the index of s must be at least that of earlier. A true result then proves that s did not result from
+// cluster, and the index of s must be at least earlier's index. A true result then proves that s did not result from
 // applying entries to earlier.
 //
 // Lacks examines the changes whose loss would undo a revocation or let two nodes hold one subnet. It ignores leases,
@@ -44,7 +44,8 @@ func (s *State) lacksRevision(earlier *State) bool {
 			_, removed := s.tombstonesOf(o).get(o)
 			// Objects of other kinds can disappear together with their node or network, and leave no tombstone.
 			leavesTombstone := o.Kind == kindNetwork || o.Kind == kindGrant
-			if (exists || removed || leavesTombstone) && was.after(s.age(o, exists)) {
+			hasAge := exists || removed || leavesTombstone
+			if hasAge && was.after(s.age(o, exists)) {
 				return true
 			}
 		}

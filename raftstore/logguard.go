@@ -135,7 +135,9 @@ func (g *logGuard) admitEntries(r *raft.Raft, req *raft.AppendEntriesRequest) (a
 		diverged = diverged || l.Index <= applied && g.contradicts(identify(l))
 	}
 	rejected := previousDiffers || previous.index > 0 && g.stored(previous.index).term == 0
-	if diverged && req.Term >= r.CurrentTerm() && !(rejected && g.endsWithRestore(applied)) {
+	mayUndoRestore := diverged && rejected && g.endsWithRestore(applied)
+	isStillLeader := req.Term >= r.CurrentTerm()
+	if diverged && isStillLeader && !mayUndoRestore {
 		g.s.history.setConflict(g.stored(applied))
 		return nil, g.s.diverge(ipam.NodeID(req.ID))
 	}
@@ -189,7 +191,8 @@ func (g *logGuard) admitSnapshot(req *raft.InstallSnapshotRequest, rpc *raft.RPC
 func (g *logGuard) GetLog(index uint64, l *raft.Log) error {
 	err := g.LogCache.GetLog(index, l)
 	req := g.incoming.Load()
-	if err != nil || req == nil || index <= req.PrevLogEntry || index > lastIndexOf(req) {
+	isIncoming := req != nil && index > req.PrevLogEntry && index <= lastIndexOf(req)
+	if err != nil || !isIncoming {
 		return err
 	}
 	for _, sent := range req.Entries {

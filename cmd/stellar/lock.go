@@ -223,7 +223,7 @@ func flock(path string, f *os.File, how int) error {
 	if !errors.Is(err, unix.EWOULDBLOCK) {
 		return fmt.Errorf("lock data directory %s: %w", path, err)
 	}
-	if unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil { // The pid in the file is that of an earlier process.
+	if unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil { // The pid in the file belongs to an earlier process.
 		return api.Errorf(api.CodeConflict, "data directory %s is used by `stellar raft recover`", path).WithHint("wait until that command has ended")
 	}
 	return api.Errorf(api.CodeConflict, "data directory %s is used by %s", path, holderOf(f)).

@@ -122,6 +122,7 @@ func (w *Watcher) stageSuccessor(ctx context.Context, r renewal) (membership.Ide
 //     because it cannot start without one during a reclaim.
 func (w *Watcher) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.Claim) (peerapi.ClaimAnswer, error) {
 	isNamesake := w.id.Restored && c.Name == w.id.Name && c.Node != w.id.ID
+	claimsOwnSubnet := w.id.Restored && w.member.Leads() && w.holds(claim)
 	switch {
 	case isNamesake && c.Role == api.RoleServer:
 		return peerapi.ClaimAnswer{}, api.Errorf(api.CodeConflict, "a restored control node has taken the place of %s", c.Name).
@@ -131,7 +132,7 @@ func (w *Watcher) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.Cla
 			return peerapi.ClaimAnswer{}, nil
 		}
 		return peerapi.ClaimAnswer{}, w.errNoRenewal()
-	case w.id.Restored && w.member.Leads() && w.holds(claim) && !w.hasClaimed():
+	case claimsOwnSubnet && !w.hasClaimed():
 		return peerapi.ClaimAnswer{}, nil
 	}
 	return w.takeClaim(ctx, c, claim)
@@ -214,7 +215,8 @@ func (w *Watcher) giveUpIfRefused(err error) {
 		return
 	}
 	err = w.updateRestore(func(r *restoreRecord) {
-		if r.Reclaiming && r.NewID && !r.Accepted && r.Refusal == "" {
+		isUndecided := !r.Accepted && r.Refusal == ""
+		if r.Reclaiming && r.NewID && isUndecided {
 			r.Refusal = refusal
 		}
 	})
@@ -230,7 +232,8 @@ func (w *Watcher) giveUpIfRefused(err error) {
 // failed. Probes, which have no generation, do not count.
 func (w *Watcher) admitAsSuccessor(other peer.Peer) error {
 	record, _ := w.restored.get()
-	if record.NewID && !record.Accepted && other.Inbound && other.Generation != 0 {
+	isSurvivor := other.Inbound && other.Generation != 0
+	if record.NewID && !record.Accepted && isSurvivor {
 		if err := w.updateRestore(func(r *restoreRecord) { r.Accepted = r.Refusal == "" }); err != nil {
 			return fmt.Errorf("record the restore: %w", err)
 		}
