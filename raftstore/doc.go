@@ -28,7 +28,7 @@
 //     removes.
 //   - A snapshot that is restored, and a store that is recovered, have been read and
 //     checked as a whole before anything changes, and what was there is saved first.
-//   - A store that starts without a leader shows the nodes, subnets, networks, settings and
+//   - A store that starts without a leader shows the nodes, subnets, networks, settings, reservations and
 //     tokens that it had applied, except for the last moments before a crash. Its leases may be older.
 //   - Steady state writes one small entry every ten seconds (cluster time), and
 //     logs nothing.

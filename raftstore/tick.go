@@ -14,8 +14,8 @@ import (
 // tick advances cluster time while this node leads: by what its monotonic clock
 // has measured since its last look as the same term's leader. It proposes at each
 // Config.TickEvery whether or not somebody waits for the time, so that the age of
-// everything in the state is right to within one tick: one entry of 30 bytes and
-// one fsync in ten seconds.
+// everything in the state is right to within one tick: one small entry, and so
+// one commit to the disk, in ten seconds.
 func (s *Store) tick(ctx context.Context, r *raft.Raft) {
 	var term uint64 // in which this node led at its last look
 	var last time.Time

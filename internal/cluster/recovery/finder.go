@@ -17,7 +17,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// maxLeads is how many addresses a finder keeps besides those of the control nodes.
+// maxLeads is how many addresses a finder keeps besides the control nodes' addresses.
 const maxLeads = 8
 
 // finder lets a node without a leader find a restored server that has a new ID; see successor.go. An old backup may not

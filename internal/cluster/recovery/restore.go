@@ -68,7 +68,7 @@ func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (api.R
 	return out, nil
 }
 
-// identityFrom returns the identity of the backup's server on this machine. Its former IDs include those that this data
+// identityFrom returns the identity of the backup's server on this machine. Its former IDs include the IDs that this data
 // directory has had, because containers may still run here that were attached under them.
 func (l *Local) identityFrom(b *Backup) membership.Identity {
 	former := slices.Clone(b.Former)

@@ -32,7 +32,8 @@ func (j *judgement) explainsStatus(c api.Check) bool {
 	case cause.CheckStore:
 		return diskStopsStore
 	case api.CheckLeader: // The fix for a missing leader, a recovery of this node, would do harm in these cases.
-		return (diskStopsStore && j.f.Server) || j.f.OutOfRaft || diverged
+		ownDiskStopsRaft := diskStopsStore && j.f.Server
+		return ownDiskStopsRaft || j.f.OutOfRaft || diverged
 	case cause.Kernel, cause.FastPath: // The probe of the kernel's features may have found the cause.
 		return j.has([]string{c.Name}, "")
 	}
