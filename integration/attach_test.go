@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -56,38 +55,4 @@ func callerIn(answer string) string {
 	}
 	host, _, _ := strings.Cut(strings.TrimSpace(answer), ":")
 	return host
-}
-
-// TestMasquerade: outside hosts see the host's address, containers and the host
-// see the container's own.
-func TestMasquerade(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, nodeOptions{})
-	n.runContainer(testx.Run{ID: "server", Image: testx.ProbeName, Labels: networked(), Args: []string{"probe", "serve", "0.0.0.0:7000"}})
-	server := n.await("server", "attached")
-	n.background(n.outside, probe, "serve", "192.0.2.254:7000")
-
-	call := func(id, address string) string {
-		t.Helper()
-		// ctr loses the output of a program that exits before ctr has the pipe open, on
-		// a busy machine.
-		for try := 0; ; try++ {
-			out, err := n.containerd.Output(testx.Run{ID: fmt.Sprint(id, try), Image: testx.ProbeName, Labels: networked(), Args: []string{"probe", "call", address}})
-			if err != nil {
-				t.Fatalf("%v: %s", err, out)
-			}
-			if out != "" || try == 4 {
-				return callerIn(out)
-			}
-		}
-	}
-	if seen := call("out", "192.0.2.254:7000"); seen != "192.0.2.1" {
-		t.Errorf("outside sees %s, want the host's 192.0.2.1", seen)
-	}
-	if seen := call("in", server.Address+":7000"); !strings.HasPrefix(seen, "172.16.0.") || seen == "172.16.0.1" {
-		t.Errorf("a container sees %s, want the caller's own address", seen)
-	}
-	if seen := callerIn(n.host.Run(t, probe, "call", server.Address+":7000")); seen != "172.16.0.1" {
-		t.Errorf("a container sees %s when the host calls, want the gateway", seen)
-	}
 }

@@ -49,3 +49,33 @@ func (p *plainDockerPair) stellarDocker(m *dockerBed, args ...string) {
 		p.t.Fatal(m.tail())
 	}
 }
+
+// startsServer starts a Docker container that answers with NAME@MACHINE.
+func (b *dockerBed) startsServer(name string, flags ...string) {
+	b.t.Helper()
+	args := append([]string{"run", "-d", "--name", name, "--restart", "unless-stopped", "--stop-signal", "SIGKILL"}, flags...)
+	b.docker(append(args, testx.BusyboxName, "sh", "-c", "echo "+name+"@"+b.name+" >/tmp/index.html; exec httpd -f -h /tmp")...)
+}
+
+// fetches waits until a Docker container gets an answer from a host. Several requests must then all get the wanted page.
+func (b *dockerBed) fetches(container, host, want string) {
+	b.t.Helper()
+	var pages string
+	b.eventually(container+" reaches "+host, func() (err error) {
+		pages, err = b.daemon.do("exec", container, "sh", "-ec", "for i in 1 2 3 4 5 6; do timeout 5 wget -qO- http://"+host+"/; done >/tmp/pages; sort -u /tmp/pages")
+		return err
+	})
+	if pages != want {
+		b.t.Errorf("for %s on %s, %s leads to %q, want %q", container, b.name, host, pages, want)
+	}
+}
+
+// fetchesNothing checks that none of the running Docker containers gets an answer from a host.
+func (b *dockerBed) fetchesNothing(host string, containers ...string) {
+	b.t.Helper()
+	for _, container := range containers {
+		if page := b.docker("exec", container, "sh", "-c", "timeout 2 wget -qO- http://"+host+"/; true"); page != "" {
+			b.t.Errorf("for %s on %s, %s leads to %s", container, b.name, host, page)
+		}
+	}
+}

@@ -12,7 +12,7 @@ import (
 )
 
 // TestNetworkGrant: a grant opens a port of another network. Its revocation also silences a
-// connection that is open, on which the server goes on sending.
+// connection that is open, on which the server goes on sending. The same cluster then tests --allow-from.
 func TestNetworkGrant(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 2)
@@ -79,4 +79,6 @@ func TestNetworkGrant(t *testing.T) {
 	if _, err := dial(silence); err == nil {
 		t.Error("the server is still reached after the revocation")
 	}
+
+	testAllowFrom(t, a, b)
 }

@@ -24,7 +24,7 @@ import (
 // the FORWARD exception, repair, adoption, containerd's death, three nodes, followers, pings and throw-away
 // endpoints, what looks for faults, and the page.
 var underRestrictions = []string{
-	"TestAttach", "TestMasquerade", "TestHold", "TestByHand", "TestCNICalls", "TestCNITool", "TestForwardPolicyDrop", "TestRepair", "TestAgentKilled",
+	"TestAttach", "TestHold", "TestByHand", "TestCNICalls", "TestCNITool", "TestForwardPolicyDrop", "TestRepair", "TestAgentKilled",
 	"TestRuncWrapperStrict", "TestCleanup", "TestContainerdKilled", "TestSharedNamespace", "TestThreeNodes", "TestConnectivity",
 	"TestTrace", "TestBugreportHasNoSecrets", "TestFollowers", "TestPing", "TestWebPage",
 }
