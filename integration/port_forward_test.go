@@ -294,6 +294,7 @@ func hidesNoVisitor(server, home *machine, client visitor) {
 	server.refuses(7, "add --masquerade", "port", "add", "8011", "program:7100", "--yes")
 	server.forward("8011", "program:7100", "--masquerade")
 	masqueraded.gets("tcp", "192.0.2.1:8011", "program 7100")
+	reusesServiceName(server, home, masqueraded)
 
 	home.respond("tunnelled")
 	server.forward("8012/udp", "tunnelled:7000")
@@ -313,6 +314,39 @@ func hidesNoVisitor(server, home *machine, client visitor) {
 	for _, port := range []string{"8010", "8011", "8012/udp"} {
 		server.cli("port", "rm", port)
 	}
+}
+
+// reusesServiceName removes the external service behind port 8011 while the cluster has no leader, and adds another one of
+// its name. The port stays closed until it is pinned anew.
+func reusesServiceName(server, home *machine, client visitor) {
+	_ = server.stopAgent(syscall.SIGKILL) // The error is the signal.
+	home.cli("service", "rm", "program", "--yes")
+	_ = home.stopAgent(syscall.SIGKILL)
+	home.startAgent()
+	server.startAgent()
+	home.awaitReady()
+	server.awaitReady()
+	removed := server.awaitFix(cause.PortForward)
+	if !strings.Contains(removed, "--pin "+home.name+"/program") {
+		server.t.Errorf("the fix does not pin the port anew: %s", removed)
+	}
+
+	client.address = home.addExternal("program", "host", "7100")
+	server.forward("8014", "program:7100", "--masquerade")
+	client.gets("tcp", "192.0.2.1:8014", "program 7100")
+	server.cli("port", "rm", "8014")
+	server.cli("port", "add", "8011", "program:7100", "--masquerade", "--yes")
+	client.getsNothing("tcp", "192.0.2.1:8011")
+	for _, m := range []*machine{home, server} {
+		m.awaitPort(server.name+" 8011/tcp", "", cause.PortForward)
+	}
+	ports, err := server.forwardedPorts()
+	if err != nil {
+		server.t.Fatal(err)
+	}
+	pinAnew := strings.Fields(strings.Split(ports[server.name+" 8011/tcp"].Problem.Mend, "`")[1])[3:]
+	server.forward(pinAnew...)
+	client.gets("tcp", "192.0.2.1:8011", "program 7100")
 }
 
 // refusesPorts tries the ports that must be refused.

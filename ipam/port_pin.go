@@ -109,6 +109,11 @@ func (t *tx) passPortPins(former, successor string) {
 // was removed.
 func (s *State) PortRevision(l ListenPort) Revision { return s.revision(object{kindSetting, l.key()}) }
 
+// PinRevision returns when the pin of a forwarded port last changed.
+func (s *State) PinRevision(l ListenPort) Revision {
+	return s.revision(object{kindSetting, l.pinKey()})
+}
+
 // checkPortPinSetting validates a stored pin. If value is empty, it checks only the key.
 func (t *tables) checkPortPinSetting(key, value string) error {
 	if _, validKey := parseListenPort(strings.TrimPrefix(key, settingPortPin)); !validKey {

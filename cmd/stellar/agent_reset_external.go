@@ -27,11 +27,11 @@ func (a *app) externalServiceLosses(ctx context.Context, flags *agentFlags) (war
 	if _, err := os.Stat(path); err != nil {
 		return nil // The node has no record, or this user may not reset the node.
 	}
-	services, err := external.LoadRecord(path)
+	record, err := external.LoadRecord(path)
 	if err != nil {
 		return []string{fmt.Sprintf("the reset deletes %s: %v", path, err)}
 	}
-	return describeDeletedServices(services)
+	return describeDeletedServices(record.Services)
 }
 
 // askExternalServices returns the external services of the agent at address.

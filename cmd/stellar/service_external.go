@@ -71,10 +71,14 @@ func (a *app) serviceAddCommand() *cobra.Command {
 
 // additionQuestion says what `service add` is about to do, as the rest of a sentence that begins with "Really".
 func additionQuestion(plan api.ExternalServiceChange) string {
+	question := fmt.Sprintf("open %s of %s to the containers of network %s on all machines", strings.Join(plan.Ports, ","), plan.Target, plan.Network)
 	if plan.Replaced != nil {
-		return fmt.Sprintf("change %s from %s to %s", plan.Name, externalSettings(*plan.Replaced), externalSettings(plan.ExternalService))
+		question = fmt.Sprintf("change %s from %s to %s", plan.Name, externalSettings(*plan.Replaced), externalSettings(plan.ExternalService))
 	}
-	return fmt.Sprintf("open %s of %s to the containers of network %s on all machines", strings.Join(plan.Ports, ","), plan.Target, plan.Network)
+	if len(plan.ForwardedPorts) > 0 {
+		question += ", and lead the visitors of " + forwardedPortsCell(plan.ForwardedPorts) + " to it"
+	}
+	return question
 }
 
 func externalSettings(s api.ExternalService) string {
@@ -111,7 +115,8 @@ func (a *app) serviceRmCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm NAME", Aliases: aliases("rm"), Short: "Remove an external service and cut its open connections",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeExternalServices,
-		Long:    "Undoes `stellar service add`, on the machine where that was typed. Forwarded ports stay.",
+		Long: "Undoes `stellar service add`, on the machine where that was typed. The service's forwarded ports\n" +
+			"close. A new service of that name gets such a port only with `stellar port add --pin`.",
 		Example: "  stellar service rm nas",
 	}
 	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
@@ -119,15 +124,19 @@ func (a *app) serviceRmCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := a.confirm(printable("remove the external service " + s.Name)); err != nil {
+		question := "remove the external service " + s.Name
+		if len(s.ForwardedPorts) > 0 {
+			question += ", and close " + forwardedPortsCell(s.ForwardedPorts)
+		}
+		if err := a.confirm(printable(question)); err != nil {
 			return err
 		}
 		if s, err = cl.RemoveExternalService(ctx, s.Name, false); err != nil {
 			return err
 		}
 		for _, f := range s.ForwardedPorts {
-			remove := fmt.Sprintf("remove it on that node: `stellar port rm %s`", f.Listen())
-			fmt.Fprintln(stderr, printable(fmt.Sprintf("note: port %s of %s is still forwarded to the name %s; %s", f.Listen(), f.Node, s.Name, a.renderHint(remove))))
+			remove := fmt.Sprintf("remove it on a control node: `stellar port rm %s --node %s`", f.Listen(), f.Node)
+			fmt.Fprintln(stderr, printable(fmt.Sprintf("note: port %s of %s is closed, also for a new service called %s; %s", f.Listen(), f.Node, s.Name, a.renderHint(remove))))
 		}
 		return printObject(a, stdout, externalKind, withEmptyLists(s), s.Name, []field{{"Removed", s.Name}, {"Network", s.Network}, {"Target", s.Target}})
 	})

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net/netip"
 	"path/filepath"
@@ -23,7 +24,7 @@ func (n *Node) newExternal(p *parts) *external.Keeper {
 	return external.New(external.Config{
 		File: filepath.Join(c.DataDir, external.File), Mounts: external.Mounts(c.RunDir), Logger: n.log,
 		Endpoints: owned.Endpoints{Agent: p.Agent, CNINetwork: external.Namespace},
-		View:      func() external.View { return n.externalView(p) }, CanLease: p.canLease,
+		View:      func() external.View { return n.externalView(p) }, CanLease: p.canLease, Revision: p.latestRevision,
 	})
 }
 
@@ -76,6 +77,18 @@ func (n *Node) ownPorts() (ports external.Ports) {
 	add(unix.IPPROTO_UDP, cmp.Or(n.opts.Config.Tunnel.Port, n.ListenAddress().Port()))
 	add(unix.IPPROTO_UDP, monitor.ProbePort)
 	return ports
+}
+
+// latestRevision implements external.Config.Revision.
+func (p *parts) latestRevision(ctx context.Context) (latest ipam.Revision, err error) {
+	if err := p.Store.LinearizableRead(ctx); err != nil {
+		return latest, err
+	}
+	p.View(func(s *ipam.State) {
+		latest.Generation, _ = s.Generation()
+		latest.Index = s.Index()
+	})
+	return latest, nil
 }
 
 // canLease implements external.Config.CanLease.

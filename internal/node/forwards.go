@@ -41,6 +41,7 @@ func (n *Node) runForwards(ctx context.Context, p *parts) error {
 		Monitor:   n.peers,
 		Exit:      func() portforward.Exit { return p.Exits.State().Role() },
 		Endpoints: func() []forwards.Endpoint { return attachedEndpoints(p.Agent.Endpoints()) },
+		VoidsPin:  p.External.VoidsPin,
 		Propose:   p.Propose,
 		Reports: func(ctx context.Context, node ipam.NodeID) (map[ipam.ListenPort]forwards.Report, error) {
 			return portadmin.FetchReports(ctx, &p.Parts, node)

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -56,6 +57,8 @@ type bed struct {
 	keeper *Keeper
 	agent  *agent.Agent
 	stop   func() // stops the agent and the keeper
+
+	index atomic.Uint64 // the cluster's latest log entry; 0: there is no leader
 
 	mu   sync.Mutex // guards view
 	view View
@@ -140,7 +143,7 @@ func (b *bed) start() {
 	})
 	b.keeper = New(Config{
 		File: filepath.Join(b.dir, File), Mounts: Mounts(b.dir), Endpoints: owned.Endpoints{Agent: b.agent, CNINetwork: Namespace}, Logger: log,
-		View: b.currentView, CanLease: func(string) error { return nil },
+		View: b.currentView, CanLease: func(string) error { return nil }, Revision: b.revision,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -156,6 +159,14 @@ func (b *bed) start() {
 		running.Wait()
 		b.must(kernel.Close())
 	})
+}
+
+func (b *bed) revision(context.Context) (ipam.Revision, error) {
+	index := b.index.Load()
+	if index == 0 {
+		return ipam.Revision{}, errors.New("no leader")
+	}
+	return ipam.Revision{Generation: 1, Index: index}, nil
 }
 
 func (b *bed) attachClient() {

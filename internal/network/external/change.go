@@ -53,9 +53,10 @@ func (k *Keeper) Add(ctx context.Context, s Service) error {
 	if err := k.Admit(s); err != nil {
 		return err
 	}
-	defer k.Changed() // The first service starts the periodic rounds, and a round finishes a failed rollback.
+	defer k.Changed()   // The first service starts the periodic rounds, and a round finishes a failed rollback.
+	k.dateRemovals(ctx) // An undated removal would also void a pin that follows this command.
 	if err = k.open(ctx, k.cfg.View(), s, commandTimeout); err == nil {
-		err = k.save(with(k.Services(), s))
+		err = k.save(Record{Services: with(k.Services(), s), Removed: k.current().Removed})
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("add external service %s: %w", s.Name, err), k.rollBack(context.WithoutCancel(ctx), s.Name))
@@ -93,7 +94,8 @@ func (k *Keeper) Find(name string) (Service, error) {
 		WithHint(input.Suggest(name, names, "`stellar service ls` shows each external service with its node; remove it there"))
 }
 
-// Remove deletes a service from the record, and then from the kernel. That ends its open connections.
+// Remove deletes a service from the record, and then from the kernel. That ends its open connections, and voids the
+// pins that name it.
 func (k *Keeper) Remove(ctx context.Context, name string) error {
 	release, err := k.takeTurn(ctx)
 	if err != nil {
@@ -104,26 +106,27 @@ func (k *Keeper) Remove(ctx context.Context, name string) error {
 		return err
 	}
 	remaining := without(k.Services(), name)
-	if err := k.save(remaining); err != nil {
+	if err := k.save(Record{Services: remaining, Removed: k.current().Removed.with(name)}); err != nil {
 		return err
 	}
+	defer k.Changed() // A round finishes what fails below.
 	if err := k.prune(context.WithoutCancel(ctx), remaining, commandTimeout); err != nil {
-		k.Changed()
 		return fmt.Errorf("external service %s is deleted, but the agent must still remove its endpoint: %w", name, err)
 	}
+	k.dateRemovals(ctx)
 	return nil
 }
 
 // save replaces the record. The caller has the turn.
-func (k *Keeper) save(services []Service) error {
-	if err := saveRecord(k.cfg.File, services); err != nil {
+func (k *Keeper) save(r Record) error {
+	if err := saveRecord(k.cfg.File, r); err != nil {
 		return err
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.services = services
+	k.record = r
 	for name := range k.problems {
-		if !slices.ContainsFunc(services, func(s Service) bool { return s.Name == name }) {
+		if !slices.ContainsFunc(r.Services, func(s Service) bool { return s.Name == name }) {
 			delete(k.problems, name)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/linux/natns"
+	"stellar.io/stellar/ipam"
 )
 
 const (
@@ -45,6 +46,8 @@ type Config struct {
 	View      func() View // must not block
 	// CanLease returns why the node cannot give out an address in a network, or nil.
 	CanLease func(network string) error
+	// Revision returns the latest revision of the replicated state, as a leader confirms it.
+	Revision func(context.Context) (ipam.Revision, error)
 	Logger   *slog.Logger
 }
 
@@ -59,7 +62,7 @@ type Keeper struct {
 	applied map[string]applied // by name
 
 	mu       sync.Mutex // guards the fields below
-	services []Service  // sorted by name; replaced, never changed
+	record   Record     // replaced, never changed
 	damage   error      // why the record could not be read
 	problems map[string]error
 }
@@ -73,7 +76,7 @@ type applied struct {
 // New reads the record and returns a Keeper that has not started.
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, loop: loop.New(loop.Config{}), turn: make(chan struct{}, 1), applied: map[string]applied{}, problems: map[string]error{}}
-	k.services, k.damage = LoadRecord(cfg.File)
+	k.record, k.damage = LoadRecord(cfg.File)
 	return k
 }
 
@@ -137,7 +140,8 @@ func (k *Keeper) round(ctx context.Context) (ok bool) {
 		}
 		k.report(ctx, s.Name, problem)
 	}
-	return ok
+	dated := view.Removed != nil || k.dateRemovals(ctx)
+	return ok && dated
 }
 
 // reloadIfDamaged reads the record again if it could not be read, and returns the error that remains.
@@ -145,10 +149,10 @@ func (k *Keeper) reloadIfDamaged() error {
 	if k.Damage() == nil {
 		return nil
 	}
-	services, damage := LoadRecord(k.cfg.File)
+	record, damage := LoadRecord(k.cfg.File)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.services, k.damage = services, damage
+	k.record, k.damage = record, damage
 	return damage
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx/wait"
+	"stellar.io/stellar/ipam"
 )
 
 // The device sees the host's address as its client.
@@ -65,6 +66,44 @@ func TestOnlyListedPortsPass(t *testing.T) {
 			"closed": api.ExternalRefusing, "absent": api.ExternalSilent, "datagrams": api.ExternalUnknown,
 		} {
 			b.wantState(name, state)
+		}
+	})
+}
+
+// TestRemovalVoidsOlderPins removes a service without a leader, so the node cannot know which pins exist.
+func TestRemovalVoidsOlderPins(t *testing.T) {
+	t.Parallel()
+	onHost(t, func(b *bed) {
+		voids := func(name string, index uint64) bool {
+			return b.keeper.VoidsPin(name, ipam.Revision{Generation: 1, Index: index})
+		}
+		b.add("nas 192.168.1.50 default 80")
+		b.add("nas 192.168.1.51 default 80")
+		if voids("nas", 1) {
+			b.t.Error("a change of the settings voids a pin")
+		}
+		b.must(b.keeper.Remove(b.t.Context(), "nas"))
+		b.add("nas 192.168.1.50 default 80")
+		b.reboot()
+		if !voids("nas", 1000) || voids("printer", 1) {
+			b.t.Error("without a leader, the removal must void all pins of its own name, and no others")
+		}
+
+		b.index.Store(50)
+		wait.Until(b.t, "a later pin counts", func() error {
+			if voids("nas", 51) {
+				return errors.New("it is void")
+			}
+			return nil
+		})
+		b.index.Store(60)
+		b.reboot()
+		if !voids("nas", 50) || voids("nas", 51) {
+			b.t.Error("the removal has lost its revision")
+		}
+		b.must(b.keeper.Remove(b.t.Context(), "nas"))
+		if !voids("nas", 60) || voids("nas", 61) {
+			b.t.Error("the second removal does not have the latest revision")
 		}
 	})
 }

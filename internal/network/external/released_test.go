@@ -10,12 +10,12 @@ import (
 // TestReleasedServices checks that the external services that release a5a7b7d8 stored load with their targets and ports.
 func TestReleasedServices(t *testing.T) {
 	t.Parallel()
-	services, err := LoadRecord(filepath.Join("../../../testdata/raft/a5a7b7d8/b", File))
+	record, err := LoadRecord(filepath.Join("../../../testdata/raft/a5a7b7d8/b", File))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, s := range services {
+	for _, s := range record.Services {
 		got = append(got, fmt.Sprintf("%s in %s: %s %v", s.Name, s.Network, s.Target(), s.Ports.Strings()))
 	}
 	want := []string{

@@ -26,13 +26,16 @@ const (
 )
 
 // Services returns the node's services, sorted by name. The caller must not change them.
-func (k *Keeper) Services() []Service {
+func (k *Keeper) Services() []Service { return k.current().Services }
+
+// current returns the record as it was last read or saved.
+func (k *Keeper) current() Record {
 	if k == nil {
-		return nil
+		return Record{}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.services
+	return k.record
 }
 
 // Lookup returns the service with a name.

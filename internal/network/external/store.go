@@ -18,31 +18,32 @@ const File = "external-services.json"
 // Mounts returns the directory in which the services' namespaces are mounted.
 func Mounts(runDir string) natns.Dir { return natns.NewDir(runDir, "external") }
 
-// record is the content of File.
-type record struct {
+// Record is the content of File.
+type Record struct {
 	Services []Service `json:"services"` // sorted by name
+	Removed  removals  `json:"removed,omitempty"`
 }
 
-// LoadRecord reads the services. A missing file has none. Each service must pass Parse, because its name becomes a path
+// LoadRecord reads a record. A missing file is empty. Each service must pass Parse, because its name becomes a path
 // and its ports become rules.
-func LoadRecord(path string) ([]Service, error) {
-	var r record
+func LoadRecord(path string) (Record, error) {
+	var r Record
 	err := atomicfile.ReadJSON(path, &r)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return Record{}, nil
 	}
 	if err != nil {
-		return nil, damagedRecord(path, err)
+		return Record{}, damagedRecord(path, err)
 	}
 	var services []Service
 	for _, stored := range r.Services {
 		s, err := Parse(api.ExternalServiceSpec{Name: stored.Name, Target: stored.Target(), Network: stored.Network, Ports: stored.Ports.Strings()})
 		if err != nil {
-			return nil, damagedRecord(path, err)
+			return Record{}, damagedRecord(path, err)
 		}
 		services = with(services, s)
 	}
-	return services, nil
+	return Record{Services: services, Removed: r.Removed}, nil
 }
 
 func damagedRecord(path string, cause error) error {
@@ -50,8 +51,8 @@ func damagedRecord(path string, cause error) error {
 		WithHint("correct " + path + ", or delete it and add the services again")
 }
 
-func saveRecord(path string, services []Service) error {
-	if err := atomicfile.WriteJSON(path, record{services}); err != nil {
+func saveRecord(path string, r Record) error {
+	if err := atomicfile.WriteJSON(path, r); err != nil {
 		return fmt.Errorf("save the external services: %w", err)
 	}
 	return nil

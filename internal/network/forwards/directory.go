@@ -27,6 +27,7 @@ import (
 // Directory is a snapshot of the cluster state that concerns the forwarded ports and their target containers.
 type Directory struct {
 	// Ports lists the oldest port first. A port with a legacy pin has the pin that this node has derived; see legacy.go.
+	// PinVoid is also set if this node has removed the pin's external service.
 	Ports    []ipam.PortForward `json:"ports,omitempty"`
 	Stored   []Stored           `json:"stored,omitempty"` // one entry for each port, in the order of Ports
 	Machines []Machine          `json:"machines,omitempty"`
@@ -40,7 +41,8 @@ type Directory struct {
 // Stored is a port's pin in the replicated state.
 type Stored struct {
 	ipam.PortPin
-	Added ipam.Revision `json:"added,omitzero"` // see ipam.State.PortRevision; zero if it is not known yet
+	Added  ipam.Revision `json:"added,omitzero"`  // see ipam.State.PortRevision; zero if it is not known yet
+	Pinned ipam.Revision `json:"pinned,omitzero"` // see ipam.State.PinRevision
 }
 
 // Machine is a node that holds a subnet of the default network.
@@ -60,7 +62,7 @@ type Machine struct {
 func DirectoryOf(v replica.View) Directory {
 	d := Directory{Ports: v.PortForwards(), Policy: routes.PolicyOf(v.State), Splits: project.SplitsOf(v.Placements())}
 	for _, f := range d.Ports {
-		d.Stored = append(d.Stored, Stored{PortPin: f.PortPin, Added: v.PortRevision(f.ListenPort)})
+		d.Stored = append(d.Stored, Stored{PortPin: f.PortPin, Added: v.PortRevision(f.ListenPort), Pinned: v.PinRevision(f.ListenPort)})
 	}
 	for n := range v.Nodes() {
 		sub, holds := v.SubnetIn(ipam.DefaultNetwork, n.ID)

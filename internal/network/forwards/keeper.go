@@ -55,6 +55,8 @@ type Sources struct {
 	Endpoints func() []Endpoint
 	// Exit returns this node's part in the networks' exits. Call Changed when the result changes.
 	Exit func() portforward.Exit
+	// VoidsPin reports whether this node has removed an external service since a port was pinned to it.
+	VoidsPin func(service string, pinned ipam.Revision) bool
 	// Propose commits a command to the replicated state.
 	Propose func(context.Context, ipam.Command, ...ipam.Command) error
 	Reports FetchReports
@@ -287,6 +289,8 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	}
 	others = slices.DeleteFunc(others, func(h zone.Host) bool { return h.Node == k.self })
 	next.Directory.SetHosts(slices.AppendSeq(others, maps.Values(own.Hosts)))
+	// This comes after the hosts are read, so that a round that sees a new service also sees the removal of its namesake.
+	next.Directory.voidPins(k.self, src.VoidsPin, last.Directory)
 	return next, complete
 }
 

@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/feeder"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -33,6 +34,7 @@ type keeperBed struct {
 	plans      atomic.Int64 // how often the Keeper has planned
 	proposals  atomic.Int64 // how often the Keeper has tried to commit a command
 	leaderless atomic.Bool
+	removedAt  atomic.Uint64 // the log index at which this node has removed its external services
 
 	mu        sync.Mutex // guards the fields below
 	state     *ipam.State
@@ -89,6 +91,7 @@ func (b *keeperBed) run(net *netsetup.Network) {
 		Cluster: b, Own: b.announcer, Net: net, Tunnel: closedTunnel{},
 		Peers:     func() []routes.Peer { b.plans.Add(1); return nil },
 		Endpoints: b.attached,
+		VoidsPin:  func(_ string, pinned ipam.Revision) bool { return pinned.Index <= b.removedAt.Load() },
 		Exit:      func() portforward.Exit { return portforward.Exit{} },
 		Propose: func(_ context.Context, c ipam.Command, _ ...ipam.Command) error {
 			b.proposals.Add(1)
@@ -227,6 +230,33 @@ func TestAuditRepairsLostChange(t *testing.T) {
 			}
 			b.wantRoutes("after an audit", lost)
 		}
+	})
+}
+
+// TestVoidPinStaysVoid loses the record of a removed external service, as a damaged file does.
+func TestVoidPinStaysVoid(t *testing.T) {
+	onNode(t, "home", func(b *keeperBed) {
+		pin := ipam.AddPinnedPortForward{
+			Add: ipam.AddPortForward{ListenPort: ipam.ListenPort{Node: "server", Protocol: ipam.ProtocolTCP, Port: 80, Count: 1}, Network: ipam.DefaultNetwork, Target: "nas", TargetPort: 80},
+			Pin: ipam.PortTarget{Node: "home", Name: "nas", External: true, Namespace: external.Namespace},
+		}
+		wantVoid := func(when string, want bool) {
+			b.t.Helper()
+			b.keeper.Changed()
+			b.settle()
+			if _, d := b.keeper.Routes(); d.Ports[0].PinVoid != want {
+				b.t.Errorf("%s, PinVoid is not %t", when, want)
+			}
+		}
+		b.commit(pin)
+		wantVoid("before the removal", false)
+		b.removedAt.Store(b.index)
+		wantVoid("after the removal", true)
+		b.removedAt.Store(0)
+		wantVoid("without the record", true)
+		pin.Masquerade = true
+		b.commit(pin)
+		wantVoid("with a new pin", false)
 	})
 }
 

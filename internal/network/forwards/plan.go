@@ -264,6 +264,8 @@ func explainClosed(f ipam.PortForward) cause.Finding {
 	switch {
 	case f.Pin.Node == "":
 		found.Message = "the port is closed, because it has no recorded target"
+	case f.PinVoid && f.Pin.External:
+		found.Message = fmt.Sprintf("the port is closed, because its target was %s, which has been removed", f.Pin)
 	case f.PinVoid:
 		found.Message = fmt.Sprintf("the port is closed, because its target was %s, and that node has been removed", f.Pin)
 	case f.Pin.External:

@@ -19,7 +19,12 @@ func (k *Keeper) Preview(v replica.View) (Directory, []zone.Host) {
 	_, previous := k.Routes()
 	d, hosts := DirectoryOf(v), feeder.HostsOf(v.State)
 	d.inherit(previous)
-	if src := k.sources.Load(); src != nil && src.Own.Observed() {
+	src := k.sources.Load()
+	if src == nil {
+		return d, hosts
+	}
+	d.voidPins(k.self, src.VoidsPin, previous)
+	if src.Own.Observed() {
 		hosts = slices.DeleteFunc(hosts, func(h zone.Host) bool { return h.Node == k.self })
 		hosts = slices.AppendSeq(hosts, maps.Values(src.Own.Report().Hosts))
 	}

@@ -50,6 +50,21 @@ func (d Directory) admits(f ipam.PortForward, h zone.Host) bool {
 	return t.Service == pin.Service && d.Splits.InOneProject(pinned, project.Identity{Node: h.Node, Project: t.Project})
 }
 
+// voidPins marks the pins whose external service the node self has removed. Only that node knows of the removal, and it
+// alone can deliver such a port. A pin that is void in the previous Directory stays void, even if the record of the
+// services has become unreadable.
+func (d *Directory) voidPins(self ipam.NodeID, voidsPin func(string, ipam.Revision) bool, previous Directory) {
+	d.Ports = slices.Clone(d.Ports)
+	for i, f := range d.Ports {
+		if !f.Pin.External || f.Pin.Node != d.ByID(self).Name {
+			continue
+		}
+		before := slices.Index(previous.Stored, d.Stored[i])
+		wasVoid := before >= 0 && previous.Ports[before].PinVoid
+		d.Ports[i].PinVoid = f.PinVoid || wasVoid || voidsPin(f.Pin.Name, d.Stored[i].Pinned)
+	}
+}
+
 // PortsTo returns the ports that may lead to a container or an external service, whether it runs or not. It reads the
 // host's network, node, owner, names, project and marks.
 func (d Directory) PortsTo(h zone.Host) []ipam.PortForward {

@@ -83,6 +83,7 @@ func (b *Backend) RemoveExternalService(ctx context.Context, name string, dryRun
 		return removed, nil
 	}
 	removed.State = api.ExternalDetached
+	defer p.Forwards.Changed()
 	return removed, p.External.Remove(ctx, s.Name)
 }
 

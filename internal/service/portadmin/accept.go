@@ -182,6 +182,23 @@ func refuseHiddenClients(add addition) error {
 		WithHint(masqueradeAdvice + ", and then add --masquerade")
 }
 
+// commands returns the commands of the log entry that stores the addition. allowFrom is the value of --allow-from.
+func (add addition) commands(allowFrom ipam.AllowFrom) []ipam.Command {
+	port := ipam.AddPortForward{ListenPort: add.ListenPort, Network: add.Network, Target: add.Target, TargetPort: add.TargetPort, AllowFrom: allowFrom}
+	if !add.writesPin {
+		return []ipam.Command{port}
+	}
+	pin := ipam.AddPinnedPortForward{Add: port, Pin: add.Pin, Masquerade: add.Masquerade}
+	if !add.exists || !add.Pin.External {
+		return []ipam.Command{pin}
+	}
+	// The stored pin may name a removed service of the same name, whose node accepts only a later revision. An equal value
+	// gets no new revision, so the entry stores another value first. No reader sees that value.
+	other := pin
+	other.Masquerade = !pin.Masquerade
+	return []ipam.Command{other, pin}
+}
+
 // describe converts the addition to the answer of a dry run.
 func (add addition) describe() api.PortForward {
 	f := Describe(add.PortForward)

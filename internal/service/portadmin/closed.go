@@ -54,7 +54,12 @@ func (c cluster) explainMissingTarget(f ipam.PortForward, found cause.Finding, s
 		slices.Reverse(fixes)
 	}
 	found.Mend = strings.Join(fixes, "; or ")
-	if found.Mend == "" {
+	switch {
+	case found.Mend != "":
+	case f.Pin.External && c.ByName(f.Pin.Node).ID != "":
+		again := forwards.Choice{PortTarget: f.Pin, Network: f.Network, Selector: forwards.QualifiedSelector(f.Pin)}
+		found.Mend = "add the external service again; then, " + c.pinFixes(f, []forwards.Choice{again})
+	default:
 		found.Mend = "start a target, and then " + c.typeOnServer(f.Node, PinCommand(Describe(f), "NODE"))
 	}
 	return found

@@ -86,6 +86,9 @@ func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.Po
 // merge combines the reports of the listening node and the container's node. It prefers an error from the container's
 // node, which can better explain a failed probe.
 func merge(listener, target api.PortForward) api.PortForward {
+	if voidsPin(listener, target) {
+		return target
+	}
 	listener.Container, listener.Address = target.Container, target.Address
 	listener.HidesClients = listener.HidesClients || target.HidesClients
 	explains := target.Problem != nil && (target.Problem.Severity == api.SeverityError || target.Problem.Code == cause.PortDropped)
@@ -98,11 +101,20 @@ func merge(listener, target api.PortForward) api.PortForward {
 // mergeClosed combines the reports on a port whose target does not run. It prefers the fix of the node on which the
 // target last ran, because that node knows the stopped containers.
 func mergeClosed(listener, target api.PortForward) api.PortForward {
+	if voidsPin(listener, target) {
+		return target
+	}
 	agrees := target.TargetNode == "" && target.Pin.IsSame(listener.Pin)
 	if agrees && target.Problem != nil && target.Problem.Code == cause.PortForward {
 		listener.Problem.Mend = target.Problem.Mend
 	}
 	return listener
+}
+
+// voidsPin reports whether the target's node has removed the external service to which the listener has pinned a port. The
+// listener cannot know that.
+func voidsPin(listener, target api.PortForward) bool {
+	return listener.Pin.External && target.Pin.Node == ""
 }
 
 // ask returns the named node's report on its forwarded ports.

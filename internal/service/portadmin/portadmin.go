@@ -69,13 +69,8 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 	if s.DryRun {
 		return withWiderWarning(p, add.PortForward, add.describe()), nil
 	}
-	command := ipam.AddPortForward{ListenPort: add.ListenPort, Network: add.Network, Target: add.Target, TargetPort: add.TargetPort, AllowFrom: s.AllowFrom}
-	if add.writesPin {
-		err = p.Propose(ctx, ipam.AddPinnedPortForward{Add: command, Pin: add.Pin, Masquerade: add.Masquerade})
-	} else {
-		err = p.Propose(ctx, command)
-	}
-	if err != nil {
+	commands := add.commands(s.AllowFrom)
+	if err := p.Propose(ctx, commands[0], commands[1:]...); err != nil {
 		return api.PortForward{}, err
 	}
 	out := b.awaitAnswer(ctx, p, add.PortForward)
