@@ -69,6 +69,28 @@ func TestComposeBadInput(t *testing.T) {
 		}
 	}
 	b.project("slow", composeServer+"services: {b: {<<: *server}}\n").compose("create") // the container's name is free
+	b.readsEnvFiles()
+}
+
+// readsEnvFiles checks that env files fill in the compose file's variables as with Docker, and reach no other service.
+func (b *composeBed) readsEnvFiles() {
+	d := b.project("vars", composeServer+`services:
+  db: {<<: *server, environment: {LOGIN: "${ACCOUNT:-nobody}:${PASSWORD}:${UNUSED:-}"}}
+  web: {<<: *server}
+`)
+	d.write(".env", "PASSWORD=default\nUNUSED=default\n")
+	d.write("first.env", "\ufeffACCOUNT=admin\r\nPASSWORD=overridden") // The last line has no end.
+	d.write("second.env", "\ufeffPASSWORD=\"${ACCOUNT} secret\"\r\n"+strings.Repeat("# This file is larger than a pipe's default buffer.\n", 2000))
+	const withFlags = "stellar compose --env-file first.env --env-file second.env "
+	wantOutput(b.t, d.unattended(withFlags+"up -d; "+withFlags+"exec -T db env"), 0, "LOGIN=admin:admin secret:\n")
+	wantOutput(b.t, d.unattended("COMPOSE_ENV_FILES=first.env,second.env stellar compose config"), 0, "admin:admin secret:")
+	wantOutput(b.t, d.unattended("stellar compose config"), 0, "nobody:default:default")
+	wantOutput(b.t, d.unattended("stellar compose --env-file missing.env up -d"), 2, "missing.env")
+	for _, script := range []string{withFlags + "exec -T web env", "cat second.env | stellar compose --env-file /dev/stdin run --rm -T web env"} {
+		if r := d.unattended(script); !strings.Contains(r.stdout, "PATH=") || strings.Contains(r.stdout, "PASSWORD") {
+			b.t.Errorf("%s: want an environment without the password, got %v", script, r)
+		}
+	}
 }
 
 // interruptUp sends SIGINT to an `up` that has started one service and is creating the second.

@@ -38,6 +38,7 @@ type Compose struct {
 	plan    *plan
 	oneOff  *oneOff // nil unless the verb is run
 	files   int     // the number of entries in line.Files that come from the user
+	envText []byte  // the joined env files; nil if the command has none
 	log     composeLog
 	cluster *compose.Cluster
 	invalid error // the error from parsing the command line

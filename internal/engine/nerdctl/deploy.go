@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -191,7 +192,16 @@ func (d *deployment) runCreations(ctx context.Context, creations []Creation, ver
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return err
 	}
-	return d.runCompose(d.line.Compose([]string{file}, verb...))
+	line := *d.line
+	if d.envText != nil {
+		pipe, err := envPipe(d.envText)
+		if err != nil {
+			return err
+		}
+		defer pipe.Close()
+		line.EnvFile = fmt.Sprint(engine.MemoryFiles, pipe.Fd())
+	}
+	return d.runCompose(line.Compose([]string{file}, verb...))
 }
 
 // create creates containers, and starts them unless createOnly is set. recreateFlag is --no-recreate or --force-recreate.

@@ -33,7 +33,7 @@ func (c *Compose) load(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if c.line.EnvFile, err = c.env.Rereadable(c.line.EnvFile); err != nil {
+	if err := c.loadEnvFiles(); err != nil {
 		return err
 	}
 	c.files = len(c.line.Files)
