@@ -72,6 +72,10 @@ type ProjectSource struct {
 	// Hazards lists the warnings that the user has already accepted. They concern splitting the project across nodes.
 	// `stellar compose up` prints them again, but does not ask for confirmation.
 	Hazards []string `json:"hazards,omitempty"`
+	// Unpublished lists the node's present and removed services that publish no port at all of its addresses. Before one
+	// of them does, `stellar compose up` may ask. An older agent ignores the field, so only a service that is new to the
+	// node gets that question.
+	Unpublished []string `json:"unpublished,omitempty"`
 	// Docker is nil if nerdctl runs the project, or if a compose file was read from a pipe.
 	Docker *ComposeFiles `json:"docker,omitempty"`
 }

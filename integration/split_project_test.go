@@ -118,6 +118,7 @@ func liveSplitProject(t *testing.T, dockerAtHome bool) {
 	p.withoutLeaderOrAgent()
 	p.addService()
 	p.moveDatabase()
+	p.movePublishedService()
 
 	home.compose("down", "app")
 	cloud.says(0, "Network shop-back stays, with its --allow-from, grants.", "down")

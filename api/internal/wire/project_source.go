@@ -9,14 +9,14 @@ func fromProjectSource(s *api.ProjectSource) *stellarv1.ProjectSource {
 	if s == nil {
 		return nil
 	}
-	return &stellarv1.ProjectSource{Storage: s.Storage, Hazards: s.Hazards, Docker: fromComposeFiles(s.Docker)}
+	return &stellarv1.ProjectSource{Storage: s.Storage, Hazards: s.Hazards, Unpublished: s.Unpublished, Docker: fromComposeFiles(s.Docker)}
 }
 
 func toProjectSource(m *stellarv1.ProjectSource) *api.ProjectSource {
 	if m == nil {
 		return nil
 	}
-	return &api.ProjectSource{Storage: m.GetStorage(), Hazards: m.GetHazards(), Docker: toComposeFiles(m.GetDocker())}
+	return &api.ProjectSource{Storage: m.GetStorage(), Hazards: m.GetHazards(), Unpublished: m.GetUnpublished(), Docker: toComposeFiles(m.GetDocker())}
 }
 
 func fromComposeFiles(f *api.ComposeFiles) *stellarv1.ComposeFiles {

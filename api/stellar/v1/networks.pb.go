@@ -1479,7 +1479,9 @@ type ProjectSource struct {
 	// The warnings about the split that the user has accepted.
 	Hazards []string `protobuf:"bytes,2,rep,name=hazards,proto3" json:"hazards,omitempty"`
 	// Unset if nerdctl runs the project, or a file has come from a pipe.
-	Docker        *ComposeFiles `protobuf:"bytes,3,opt,name=docker,proto3" json:"docker,omitempty"`
+	Docker *ComposeFiles `protobuf:"bytes,3,opt,name=docker,proto3" json:"docker,omitempty"`
+	// The node's services that publish no port at all of its addresses. An older agent ignores the field.
+	Unpublished   []string `protobuf:"bytes,4,rep,name=unpublished,proto3" json:"unpublished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1531,6 +1533,13 @@ func (x *ProjectSource) GetHazards() []string {
 func (x *ProjectSource) GetDocker() *ComposeFiles {
 	if x != nil {
 		return x.Docker
+	}
+	return nil
+}
+
+func (x *ProjectSource) GetUnpublished() []string {
+	if x != nil {
+		return x.Unpublished
 	}
 	return nil
 }
@@ -3199,11 +3208,12 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x06source\x18\x0e \x01(\v2\x19.stellar.v1.ProjectSourceR\x06source\x12\x17\n" +
 	"\anode_id\x18\x0f \x01(\tR\x06nodeId\x12\x1f\n" +
 	"\vjoined_with\x18\x10 \x03(\tR\n" +
-	"joinedWith\"\xd9\x01\n" +
+	"joinedWith\"\xfb\x01\n" +
 	"\rProjectSource\x12@\n" +
 	"\astorage\x18\x01 \x03(\v2&.stellar.v1.ProjectSource.StorageEntryR\astorage\x12\x18\n" +
 	"\ahazards\x18\x02 \x03(\tR\ahazards\x120\n" +
-	"\x06docker\x18\x03 \x01(\v2\x18.stellar.v1.ComposeFilesR\x06docker\x1a:\n" +
+	"\x06docker\x18\x03 \x01(\v2\x18.stellar.v1.ComposeFilesR\x06docker\x12 \n" +
+	"\vunpublished\x18\x04 \x03(\tR\vunpublished\x1a:\n" +
 	"\fStorageEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x95\x01\n" +

@@ -118,6 +118,10 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	if err := c.findLeftovers(ctx); err != nil {
 		return nil, err
 	}
+	publishedBefore, err := c.publishedBefore(ctx)
+	if err != nil {
+		return nil, err
+	}
 	d, err := s.decide()
 	if err != nil {
 		return nil, err
@@ -134,6 +138,8 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	}
 	hazards := slices.Concat(s.fileHazards(d.services), c.plainHazards(ctx, cl))
 	c.announce(d, hazards, source.Hazards)
+	c.announcePublicPorts(ctx, cl, without(d.services, publishedBefore))
+	source.Unpublished = c.unpublishedAfter(d.services, publishedBefore)
 	isAccepted := func(hazard string) bool {
 		return slices.ContainsFunc(union(source.Hazards, hazards), sameProblem(hazard))
 	}
