@@ -159,7 +159,7 @@ func TestRestoredConnectionBecomesAutomatic(t *testing.T) {
 	for _, keepsDocker := range []bool{false, true} {
 		b := newNftablesBed(t)
 		b.wantAutomatic(b.newKeeper(), "mesh")
-		published := b.newKeeper().ConnectionsIn(b.cluster.ID)
+		published := b.newKeeper().ListedIn(b.cluster.ID)
 		b.must(os.Remove(filepath.Join(b.dir, ConnectionFile)))
 		if !keepsDocker {
 			b.prune("mesh")

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/project"
 )
 
 // withoutOptionFix is the fix for a Docker network whose option rules out a connection.
@@ -20,6 +21,9 @@ type connection struct {
 	Cluster string `json:"cluster"`
 	// Restored is true if the connection comes from the cluster's copy, and no command has connected the network on this machine.
 	Restored bool `json:"restored,omitempty"`
+	// WasManaged is true if a restored connection stands in for a managed network of the former machine. It holds only for
+	// a Docker network of the right compose project, and ends when the network is managed again.
+	WasManaged bool `json:"wasManaged,omitempty"`
 	// Seen caches the Docker network's settings from the last observation. It is zero if the network did not exist then.
 	// A starting dockerd runs containers before its API answers, so the agent needs this copy after a reboot.
 	Seen isolation `json:"seen,omitzero"`
@@ -39,6 +43,7 @@ type connections map[string]connection
 type isolation struct {
 	ID       string `json:"id"`
 	Internal bool   `json:"internal,omitempty"`
+	Project  string `json:"project,omitempty"` // the compose project that has created the network, if any
 	// Restriction is the result of dockerstate.NetworkSettings.Restriction.
 	Restriction string `json:"restriction,omitempty"`
 	// UnknownOption is the result of dockerstate.NetworkSettings.UnknownOption.
@@ -52,7 +57,10 @@ func (n network) settings() dockerstate.NetworkSettings {
 }
 
 func (n network) isolation() isolation {
-	return isolation{ID: n.ID, Internal: n.Internal, Restriction: n.settings().Restriction(), UnknownOption: n.settings().UnknownOption()}
+	return isolation{
+		ID: n.ID, Internal: n.Internal, Project: n.Labels[composeProjectLabel],
+		Restriction: n.settings().Restriction(), UnknownOption: n.settings().UnknownOption(),
+	}
 }
 
 // refuseUnknownOption returns an error if one of the given definitions of a Docker network has an unknown option, unless
@@ -110,6 +118,8 @@ func (c connection) suspension(name string, cluster Cluster) mismatch {
 		return mismatch{"this machine has no subnet in the Stellar network " + c.Network, reconnect}
 	case c.Seen.ID == "":
 		return mismatch{}
+	case c.WasManaged && c.Seen.Project != project.Shown(s.Project):
+		return mismatch{"its compose project is not the owner of the Stellar network " + c.Network, reconnect}
 	case !c.isByCommand() && c.Seen.UnknownOption != "":
 		return mismatch{c.Seen.UnknownOption, withoutOptionFix}
 	}

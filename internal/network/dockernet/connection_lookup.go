@@ -142,8 +142,13 @@ func (k *Keeper) notifyConnections() {
 }
 
 // saveSeen records the current settings of the connected Docker networks, and which restored connections are automatic.
+// It deletes a connection that stands in for a managed network if Docker has that network, or if the agent creates it.
 func (k *Keeper) saveSeen(cluster Cluster, h host) error {
 	return k.connections.update(func(all connections) {
+		maps.DeleteFunc(all, func(name string, c connection) bool {
+			isManaged := h.networks[name].isManaged() || cluster.Networks[c.Network].Everywhere
+			return c.WasManaged && isManaged
+		})
 		all.markRestoredAsAutomatic(cluster, h)
 		for name, c := range all {
 			c.Seen = h.networks[name].isolation()

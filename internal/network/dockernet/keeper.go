@@ -178,6 +178,9 @@ func (k *Keeper) apply(ctx context.Context, decisions []decision, h host, progre
 			}
 		}
 	})
+	if err == nil {
+		err = k.dropReplaced(decisions)
+	}
 	if err != nil || len(c.Networks) == 0 {
 		return c, h, err
 	}

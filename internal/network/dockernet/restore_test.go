@@ -34,7 +34,7 @@ func TestRestoredConnectionIsChecked(t *testing.T) {
 		stellar.Everywhere = false // The agent would create a network with --docker itself.
 		b.cluster.Networks["proxy"] = stellar
 		k := b.newKeeper()
-		b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy"}))
+		b.must(k.RestoreConnections("one", map[string]Listed{"proxy": {Name: "proxy"}}))
 		b.wantProblem(k, "")
 
 		tt.network.Name, tt.network.ID = "proxy", "bbbb"
@@ -47,6 +47,61 @@ func TestRestoredConnectionIsChecked(t *testing.T) {
 		b.wantProblem(k, tt.problem)
 		b.wantNetwork(b.newKeeper(), "proxy", "bbbb", want)
 	}
+}
+
+// TestManagedNetworkIsRestoredAsConnection lets plain Docker create a network that was managed on the former machine.
+func TestManagedNetworkIsRestoredAsConnection(t *testing.T) {
+	t.Parallel()
+	revert := func(b *connectionBed) {
+		reverted := record{DockerNetworkSpec: api.DockerNetworkSpec{Name: "proxy", Network: "proxy", Obstacle: revertedObstacle}}
+		b.must(b.newKeeper().store.update(func(all records) { all["proxy"] = reverted }))
+	}
+	disconnect := func(b *connectionBed) {
+		_, err := b.newKeeper().Disconnect(b.t.Context(), api.DockerDisconnection{Networks: []api.DockerNetworkSpec{{Name: "proxy"}}})
+		b.must(err)
+	}
+	for _, tt := range []struct {
+		name, owner, label string
+		prepare            func(*connectionBed)
+		want               string
+		isListed           bool
+	}{
+		{name: "the project's network", owner: "shop", label: "shop", want: "proxy", isListed: true},
+		{name: "an external network", owner: "_proxy", want: "proxy", isListed: true},
+		{name: "another project's network", owner: "shop", label: "blog", isListed: true},
+		{name: "not created by compose", owner: "shop", isListed: true},
+		{name: "reverted", owner: "shop", label: "shop", prepare: revert},
+		{name: "disconnected", owner: "shop", label: "shop", prepare: disconnect},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			b := newFreshBed(t)
+			b.cluster.Networks["proxy"] = StellarNetwork{Name: "proxy", Project: tt.owner, Subnet: b.cluster.Networks["proxy"].Subnet}
+			if tt.prepare != nil {
+				tt.prepare(b)
+			}
+			k, inherited := b.newKeeper(), Listed{Name: "proxy", Managed: true}
+			b.must(k.RestoreConnections("one", map[string]Listed{"proxy": inherited}))
+			b.network.Store(&networkFields{Name: "proxy", ID: "bbbb", Labels: map[string]string{composeProjectLabel: tt.label}})
+			b.wantNetwork(k, "proxy", "", tt.want)
+			if got := k.ListedIn("one")["proxy"]; (got == inherited) != tt.isListed {
+				t.Errorf("the next machine would inherit %+v", got)
+			}
+			if tt.isListed && tt.want == "" {
+				b.wantProblem(k, "its compose project is not the owner of the Stellar network proxy; type `stellar docker connect proxy`")
+			}
+		})
+	}
+}
+
+// TestNetworkWithDockerOptionIsNotConnected creates the Stellar network again, with --docker, after the restore.
+func TestNetworkWithDockerOptionIsNotConnected(t *testing.T) {
+	t.Parallel()
+	b := newFreshBed(t)
+	k := b.newKeeper()
+	b.must(k.RestoreConnections("one", map[string]Listed{"proxy": {Name: "proxy", Managed: true}}))
+	k.round(t.Context())
+	b.wantNetwork(k, "proxy", "aaaa", "")
 }
 
 func TestConnectRefusesUnknownOptionAfterRestore(t *testing.T) {
@@ -82,7 +137,7 @@ func TestOwnStateOverrulesRestore(t *testing.T) {
 		b := newFreshBed(t)
 		b.must(tt.prepare(b.newKeeper()))
 		k := b.newKeeper()
-		b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy", "built-in": "bridge"}))
+		b.must(k.RestoreConnections("one", map[string]Listed{"proxy": {Name: "proxy"}, "built-in": {Name: "bridge"}}))
 		if all := k.connections.all(); all["proxy"].Restored != tt.restored || all["bridge"].Restored {
 			t.Errorf("%s: the connections are %+v", tt.name, all)
 		}
@@ -95,13 +150,13 @@ func TestDisconnectionLastsUntilConnect(t *testing.T) {
 	_, err := b.newKeeper().Disconnect(t.Context(), api.DockerDisconnection{})
 	b.must(err)
 	k := b.newKeeper()
-	b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy"}))
+	b.must(k.RestoreConnections("one", map[string]Listed{"proxy": {Name: "proxy"}}))
 	b.wantNetwork(k, "proxy", "aaaa", "")
 
 	b.must(k.connections.update(func(all connections) { all["proxy"] = connection{Network: "proxy", Cluster: "one"} }))
 	b.must(os.WriteFile(filepath.Join(b.dir, ConnectionFile), []byte("{"), 0o600))
 	k = b.newKeeper()
-	b.must(k.RestoreConnections("one", map[string]string{"proxy": "proxy"}))
+	b.must(k.RestoreConnections("one", map[string]Listed{"proxy": {Name: "proxy"}}))
 	b.wantNetwork(k, "proxy", "aaaa", "proxy")
 }
 

@@ -122,6 +122,9 @@ func (k *Keeper) evaluate(ctx context.Context, call api.DockerConversion) (reque
 	if requests, err = requestsOf(call, h); err != nil {
 		return nil, nil, h, err
 	}
+	if call.Action == api.DockerManage {
+		k.connections.all().hideReplaceable(cluster, h)
+	}
 	if decisions, err = k.decideAll(ctx, requests, cluster, &h); err != nil {
 		return nil, nil, h, k.errDaemon(err)
 	}

@@ -19,7 +19,11 @@ var _ server.DockerConverter = (*Backend)(nil)
 
 // ConvertDocker implements server.DockerConverter.
 func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(string)) (api.DockerConversionResult, error) {
-	return b.Docker.Convert(ctx, call, progress)
+	result, err := b.Docker.Convert(ctx, call, progress)
+	if p, notStarted := b.Parts(); notStarted == nil && !call.DryRun {
+		p.Manager.publishRecord(ctx)
+	}
+	return result, err
 }
 
 // joinStandalone handles `network create --docker` when `stellar docker connect` has already created the Stellar

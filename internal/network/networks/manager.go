@@ -131,7 +131,7 @@ func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup
 	}
 	_, _ = m.round(ctx) // The round logs a failure, and Run retries.
 	// Restore the connections before the agent attaches a container, and before it creates a managed Docker network.
-	if err := m.restoreConnections(m.Projects()); err != nil {
+	if err := m.restoreConnections(m.Projects(), m.latest()); err != nil {
 		m.cfg.Logger.Warn("cannot restore the connections of Docker's networks, will retry", "err", err)
 	}
 	return nil

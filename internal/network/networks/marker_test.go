@@ -1,7 +1,7 @@
 package networks
 
 import (
-	"encoding/json"
+	"errors"
 	"log/slog"
 	"maps"
 	"os"
@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/project"
@@ -18,8 +19,10 @@ import (
 
 const testClusterID = "00112233445566778899aabbccddeeff"
 
-// oldConnections maps the Stellar networks of a markerBed to the Docker networks that its first machine has connected.
-var oldConnections = map[string]string{"staging": "staging", "shop-default": "shop_default", "odd": "Odd, näme"}
+// oldConnections maps the Stellar networks of a markerBed to the Docker networks that its first machine has connected or managed.
+var oldConnections = map[string]dockernet.Listed{
+	"staging": {Name: "staging"}, "shop-default": {Name: "shop_default"}, "odd": {Name: "Odd, näme"}, "shop-back": {Name: "shop_back", Managed: true},
+}
 
 // markerBed is a node whose first machine has published oldConnections, and is gone. dockerd is stopped.
 type markerBed struct {
@@ -30,16 +33,24 @@ type markerBed struct {
 func newMarkerBed(t *testing.T) *markerBed {
 	b := &markerBed{cluster: &cluster{t: t, state: state(t)}, oldDir: t.TempDir()}
 	apply(t, b.state, staging)
-	networks := []ipam.ProjectNetwork{{Name: "shop-default"}, {Name: "odd"}, {Name: "foreign"}}
+	networks := []ipam.ProjectNetwork{{Name: "shop-default"}, {Name: "odd"}, {Name: "foreign"}, {Name: "shop-back"}, {Name: "shop-reverted"}}
 	apply(t, b.state, ipam.UpProject{Node: node, Project: "shop", Namespace: defaultNamespace, Networks: networks})
-	saved := map[string]map[string]string{"foreign": {"network": "foreign", "cluster": "a former cluster"}}
-	for network, name := range oldConnections {
-		saved[name] = map[string]string{"network": network, "cluster": testClusterID}
+	connected := map[string]map[string]string{"foreign": {"network": "foreign", "cluster": "a former cluster"}}
+	managed := map[string]api.DockerNetworkSpec{
+		"shop_reverted": {Name: "shop_reverted", Network: "shop-reverted", Obstacle: "it was returned to Docker"},
+		"shop_gone":     {Name: "shop_gone", Network: "shop-gone"},
 	}
-	content, err := json.Marshal(saved)
-	if err == nil {
-		err = os.WriteFile(filepath.Join(b.oldDir, dockernet.ConnectionFile), content, 0o600)
+	for network, l := range oldConnections {
+		if l.Managed {
+			managed[l.Name] = api.DockerNetworkSpec{Name: l.Name, Network: network}
+		} else {
+			connected[l.Name] = map[string]string{"network": network, "cluster": testClusterID}
+		}
 	}
+	err := errors.Join(
+		atomicfile.WriteJSON(filepath.Join(b.oldDir, dockernet.ConnectionFile), connected),
+		atomicfile.WriteJSON(filepath.Join(b.oldDir, dockernet.RecordFile), managed),
+	)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,24 +68,26 @@ func (b *markerBed) loadKeeper(dir string) {
 	})
 }
 
-func (b *markerBed) publishedConnections() map[string]string {
+func (b *markerBed) publishedConnections() map[string]dockernet.Listed {
 	var own record.File
 	b.View(func(s *ipam.State) {
 		for p := range s.Placements() {
 			own.Projects = append(own.Projects, project.Decode(p))
 		}
 	})
-	return markedConnections(own)
+	return markedDockerNetworks(own)
 }
 
-func (b *markerBed) awaitPublished(want map[string]string) {
+func (b *markerBed) awaitPublished(want map[string]dockernet.Listed) {
 	b.t.Helper()
 	b.until("the cluster has the connections", func() bool { return maps.Equal(b.publishedConnections(), want) })
 }
 
-func (b *markerBed) wantConnections(want map[string]string) {
+func (b *markerBed) wantConnections(want map[string]dockernet.Listed) {
 	b.t.Helper()
-	if got := b.docker.ConnectionsIn(testClusterID); !maps.Equal(got, want) {
+	got := b.docker.ListedIn(testClusterID)
+	delete(got, "shop-gone") // Only the first machine has this outdated record.
+	if !maps.Equal(got, want) {
 		b.t.Errorf("the connections are %v, want %v", got, want)
 	}
 }
