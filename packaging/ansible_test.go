@@ -168,10 +168,18 @@ func TestPlaybook(t *testing.T) {
 
 	worker := w.bootMachine(21)
 	worker.run("cp", worker.put(deb), "/root/stellar.deb")
-	secret := strings.TrimSpace(w.run("cat", "/srv/secret"))
-	worker.followCloudConfig(strings.Replace(unattendedFile(t, "#cloud-config"), "SECRET", secret, 1))
+	token := strings.TrimSpace(founder.run("stellar", "cluster", "token", "create", "--role", "node"))
+	worker.followCloudConfig(strings.Replace(unattendedFile(t, "#cloud-config"), "TOKEN", token, 1))
 	node := founder.run("stellar", "node", "inspect", "m21", "--linearizable", "-o", "json")
 	if !strings.Contains(node, `"role": "node"`) {
 		t.Errorf("the unlisted machine is no worker node:\n%s", node)
+	}
+
+	// Containers can read the user data, so nothing in it may admit a further machine.
+	next := w.bootMachine(22)
+	next.run("apt-get", "install", "-y", next.put(deb))
+	next.write("/root/token", token, 0o600)
+	if out, err := next.try("stellar", "cluster", "join", "10.0.0.11", "--token-file", "/root/token"); err == nil || !strings.Contains(out+err.Error(), "used") {
+		t.Errorf("a second join with the token of the user data: %v\n%s", err, out)
 	}
 }
