@@ -27,6 +27,9 @@ const (
 
 	defaultPrefix   = "eth"
 	secondaryPrefix = "stellar"
+	// connectedPrefix takes the place of secondaryPrefix in a connected network, so that a container's own firewall rules
+	// for eth+ cover the interface. Docker puts only digits after "eth".
+	connectedPrefix = defaultPrefix + secondaryPrefix
 )
 
 // assigner matches a container's records to the networks that the container requests. There is one record for each
@@ -122,10 +125,6 @@ func (s *assigner) recordIn(network string) (found *record) {
 
 // nameInterfaces gives each assignment a unique interface name.
 func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
-	prefix := defaultPrefix
-	if s.c.secondary || s.c.byCNI() { // The CNI client may need eth1 for another network.
-		prefix = secondaryPrefix
-	}
 	isWanted := func(name string) bool {
 		return slices.ContainsFunc(all, func(a assignment) bool { return a.wanted == name })
 	}
@@ -133,6 +132,7 @@ func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
 		return slices.ContainsFunc(all, func(a assignment) bool { return a.ifname == name })
 	}
 	free := func(a *assignment, position int) string {
+		prefix := s.ifnamePrefix(a.network)
 		for n := -1; ; n++ {
 			name := prefix + strconv.Itoa(n)
 			if n < 0 {
@@ -161,7 +161,7 @@ func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
 	}
 	for i := range all {
 		if a := &all[i]; a.wanted == "" && a.had != nil {
-			if name := a.had.owner.Interface; numbered(name, prefix) && !isWanted(name) && !s.c.foreignIfnames[name] {
+			if name := a.had.owner.Interface; s.isUsualIfname(name, a.network) && !isWanted(name) && !s.c.foreignIfnames[name] {
 				a.wanted = name
 			}
 		}
@@ -176,6 +176,29 @@ func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
 		}
 		a.ifname = cmp.Or(a.ifname, a.wanted)
 	}
+}
+
+// ifnamePrefix returns the prefix for the name of a new interface in a network.
+func (s *assigner) ifnamePrefix(network string) string {
+	switch {
+	case s.c.connection(network).Connected && s.agent.cfg.Networks.NamesInterfacesEth(network):
+		return connectedPrefix
+	case s.c.secondary || s.c.byCNI(): // The CNI client may need eth1 for another network.
+		return secondaryPrefix
+	}
+	return defaultPrefix
+}
+
+// isUsualIfname reports whether an interface in a network may have this name at the next start. A secondary interface with
+// a lease keeps its name when its network is connected or disconnected, because its address depends on that name.
+func (s *assigner) isUsualIfname(name, network string) bool {
+	prefix := s.ifnamePrefix(network)
+	staysSecondary := prefix != defaultPrefix && isSecondaryIfname(name)
+	return numbered(name, prefix) || staysSecondary && s.hasLease(name)
+}
+
+func isSecondaryIfname(name string) bool {
+	return numbered(name, secondaryPrefix) || numbered(name, connectedPrefix)
 }
 
 // numbered reports whether name consists of prefix followed by a number.

@@ -29,6 +29,9 @@ type DockerNetworks interface {
 	ConnectedNetwork(ctx context.Context, name, id string) (string, error)
 	// Connections maps the names of the connected Docker networks to their Stellar networks. It never blocks.
 	Connections() map[string]string
+	// NamesInterfacesEth reports whether the interfaces in a connected Stellar network get names that begin with "eth".
+	// It never blocks.
+	NamesInterfacesEth(network string) bool
 	// HasDockerNetworks reports whether any Docker network is managed or connected. It never blocks.
 	HasDockerNetworks() bool
 	// DockerNetworkName asks dockerd for the name of the network with the given name or ID, or "" if there is none.

@@ -102,7 +102,7 @@ func (in *inspector) initContainer(c *events.Container) {
 			in.c.initial.prior = true
 		}
 		userChoseIfname := c.Labels[labels.Ifname] == o.Interface || c.Annotations[labels.Ifname] == o.Interface
-		if numbered(o.Interface, secondaryPrefix) && !userChoseIfname {
+		if isSecondaryIfname(o.Interface) && !userChoseIfname {
 			in.c.ownNetwork = true
 		}
 	}

@@ -22,5 +22,6 @@ func (oneNetwork) PlaceService(workload.Container) workload.Verdict { return wor
 func (oneNetwork) ManagedNetwork(string) (string, error)                            { return "", nil }
 func (oneNetwork) ConnectedNetwork(context.Context, string, string) (string, error) { return "", nil }
 func (oneNetwork) Connections() map[string]string                                   { return nil }
+func (oneNetwork) NamesInterfacesEth(string) bool                                   { return false }
 func (oneNetwork) HasDockerNetworks() bool                                          { return false }
 func (oneNetwork) DockerNetworkName(context.Context, string) (string, error)        { return "", nil }

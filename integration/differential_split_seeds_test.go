@@ -145,8 +145,8 @@ func siteDiffers(s *splitSide) {
 	if !s.dockerAddressWorks("bound", s.place["proxy"]) {
 		target = s.stellarAddress("bound")
 	}
-	macs := s.sh("bound", "cd /sys/class/net; printf ' -e %s' $(cat eth0/address stellar0/address)")
-	s.answers("proxy", "for link in eth0 stellar0; do arping -c1 -w1 -I $link "+target+"; done | grep -ci "+macs,
+	macs := s.sh("bound", "cd /sys/class/net; printf ' -e %s' $(cat eth0/address ethstellar0/address)")
+	s.answers("proxy", "for link in eth0 ethstellar0; do arping -c1 -w1 -I $link "+target+"; done | grep -ci "+macs,
 		s.listed("broadcast, multicast and ARP", s.apart("proxy", "bound"), "1", "0"))
 	s.at("bound").must("pause bound")
 	s.answers("app", "[ -n \"$("+resolve("bound")+")\" ]; echo $?", "0")

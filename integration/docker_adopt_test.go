@@ -170,7 +170,7 @@ func (b *adoptionBed) newSettingsNeedConsent() {
 		b.t.Fatal("a refused up has changed the project")
 	}
 	wantOutput(b.t, project.typed("stellar compose up -d"), 0, "is connected in place, because it has the label")
-	b.docker("exec", "changed-app-1", "ip", "link", "show", "stellar0")
+	b.docker("exec", "changed-app-1", "ip", "link", "show", "ethstellar0")
 
 	project.write("compose.yaml", file)
 	wantOutput(b.t, project.typed("docker compose down; stellar docker disconnect changed_default; stellar compose up -d"), 0)
@@ -209,7 +209,7 @@ func (b *adoptionBed) keepsDenyRule() {
 		wantOutput(b.t, project.unattended("iptables -I "+rule+"; "+c.before), 0)
 		started := b.startTimes()
 		wantOutput(b.t, project.unattended("stellar compose up -d"), 0, "is connected in place")
-		b.docker("exec", name+"-app-1", "ip", "link", "show", "stellar0")
+		b.docker("exec", name+"-app-1", "ip", "link", "show", "ethstellar0")
 		if c.project == "running" && b.startTimes() != started {
 			b.t.Error("up has restarted a container")
 		}

@@ -202,7 +202,7 @@ func (c dockerConsole) recreatesNetwork(server dockerConsole) {
 	c.wantInterfaces("new", 1)
 	c.types("docker rm -f old new; docker network rm mesh; serve new $(docker network create mesh | cut -c1-12)", 0)
 	c.gets("new", map[string]string{"127.0.0.1": "new"})
-	c.types("docker exec new cat /tmp/links", 0, "stellar0")
+	c.types("docker exec new cat /tmp/links", 0, "ethstellar0")
 	c.reports("no findings")
 }
 

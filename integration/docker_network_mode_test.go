@@ -142,7 +142,7 @@ func (b *discoveryBed) explainsProgramsOnEth0() {
 		}
 		return unix.Listen(fd, 16)
 	})
-	server.awaitTrace("far", "app:81", "port-closed", "only on the interface eth0", "arrives on stellar0")
+	server.awaitTrace("far", "app:81", "port-closed", "only on the interface eth0", "arrives on ethstellar0")
 	home.docker("exec", "near", "nc", "-w", "5", "app", "81", "-e", "true")
 	home.says("/", "stellar trace near app:81", 0, "answers its neighbours")
 	if err := unix.BindToDevice(listener, ""); err != nil {
@@ -154,7 +154,7 @@ func (b *discoveryBed) explainsProgramsOnEth0() {
 	home.openSocket("app", unix.AF_PACKET, unix.SOCK_RAW, allProtocols, func(fd int, eth0 *net.Interface) error {
 		return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: allProtocols, Ifindex: eth0.Index})
 	})
-	server.says("/", "stellar trace far app:80", 0, "captures on eth0", "stellar0")
+	server.says("/", "stellar trace far app:80", 0, "captures on eth0", "ethstellar0")
 	if out := home.says("/", "stellar trace near app:80", 0); strings.Contains(out, "captures") {
 		b.t.Error("trace says that the capture misses a neighbour's packets")
 	}

@@ -51,7 +51,7 @@ func (b *adoptionBed) upConnects(project *composeDir, container string) {
 	if after := b.startTimes(); after != before {
 		b.t.Errorf("up has restarted a container:\n%s\n%s", before, after)
 	}
-	b.docker("exec", container, "ip", "link", "show", "stellar0")
+	b.docker("exec", container, "ip", "link", "show", "ethstellar0")
 }
 
 func (b *adoptionBed) refusesHiddenDataRoot() {
@@ -77,8 +77,8 @@ func (b *adoptionBed) connectsOwnSubnet() {
 		b.t.Error("a plain up has recreated the container")
 	}
 	project.compose("down")
-	project.plain("run", "--rm", "app", "ip", "link", "show", "stellar0")
-	b.project("unborn", oneService+fmt.Sprintf(subnetPattern, 2)).compose("run", "--rm", "app", "ip", "link", "show", "stellar0")
+	project.plain("run", "--rm", "app", "ip", "link", "show", "ethstellar0")
+	b.project("unborn", oneService+fmt.Sprintf(subnetPattern, 2)).compose("run", "--rm", "app", "ip", "link", "show", "ethstellar0")
 }
 
 func (b *adoptionBed) connectsBesideOtherProject() {
@@ -110,7 +110,7 @@ func (b *adoptionBed) dropsOldLabels() {
 	b.startAgent()
 	b.awaitReady()
 	wantOutput(b.t, project.try("up", "-d"), 0, "will recreate old-app-1 once")
-	b.docker("exec", "old-app-1", "ip", "link", "show", "stellar0")
+	b.docker("exec", "old-app-1", "ip", "link", "show", "ethstellar0")
 	if text, err := os.ReadFile(filepath.Join(project.path, "compose.override.yaml")); err != nil || strings.Contains(string(text), "old-default") {
 		b.t.Errorf("the override is %q (%v)", text, err)
 	}

@@ -89,6 +89,10 @@ func (n agentNetworks) ManagedNetwork(name string) (string, error) {
 }
 
 // HasDockerNetworks implements agent.DockerNetworks.
+func (n agentNetworks) NamesInterfacesEth(network string) bool {
+	return n.docker.NamesInterfacesEth(network)
+}
+
 func (n agentNetworks) HasDockerNetworks() bool { return n.docker.HasNetworks() }
 
 // DockerNetworkName implements agent.DockerNetworks.

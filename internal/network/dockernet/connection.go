@@ -29,6 +29,9 @@ type connection struct {
 	Seen isolation `json:"seen,omitzero"`
 	// Automatic means that the agent maintains the Docker network, in place of a managed network; see automatic.go.
 	Automatic bool `json:"automatic,omitempty"`
+	// EthNames is true if the containers' interfaces get names that begin with "eth". The connections of earlier releases
+	// keep stellar0, because their users' firewall rules may name it. connectionStore.update maintains this field.
+	EthNames bool `json:"ethNames,omitempty"`
 }
 
 // isByCommand reports whether the connection is one that the user has made on this machine.

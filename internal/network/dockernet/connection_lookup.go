@@ -130,6 +130,16 @@ func (k *Keeper) Connects(network string) bool {
 	return false
 }
 
+// NamesInterfacesEth returns connection.EthNames for a Stellar network. It never blocks.
+func (k *Keeper) NamesInterfacesEth(network string) bool {
+	for _, c := range k.connections.all() {
+		if c.Network == network && c.EthNames {
+			return true
+		}
+	}
+	return false
+}
+
 // OnConnectionsChange sets the function that is called when the answers of ConnectedNetwork or Connections may have
 // changed. The function must not block.
 func (k *Keeper) OnConnectionsChange(fn func()) { k.onConnectionsChange.Store(&fn) }

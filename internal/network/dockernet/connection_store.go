@@ -63,6 +63,11 @@ func (s *connectionStore) update(change func(connections)) error {
 	before, all := s.all(), connections{}
 	maps.Copy(all, before)
 	change(all)
+	for name, c := range all {
+		previous, existed := before[name]
+		c.EthNames = previous.EthNames || !existed
+		all[name] = c
+	}
 	if maps.Equal(all, before) {
 		return nil
 	}
