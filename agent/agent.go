@@ -244,6 +244,9 @@ type Endpoint struct {
 	// ConnectedAddress is the container's address in that Docker network.
 	ConnectedNetwork string
 	ConnectedAddress netip.Addr
+	// Secondary and HostAddress have the meaning of the fields of netsetup.Endpoint.
+	Secondary   bool
+	HostAddress netip.Addr
 	// NoDNSRoute is true if the container uses Docker's resolver, and therefore has no route to the node's DNS address.
 	NoDNSRoute bool
 	// DockerPorts are those that Docker publishes. Only one endpoint of a container has them.

@@ -37,7 +37,7 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	spec := netsetup.Spec{
 		Owner: rec.owner, Addr: lease.Addr, MAC: rec.config.MAC, MTU: rec.config.MTU,
 		Ifname: rec.owner.Interface, DefaultRoute: rec.role.primary && !p.c.secondary,
-		Multihomed: rec.role.multihomed, Position: rec.role.position, OwnTable: p.c.secondary && p.c.choice.Docker != nil,
+		Multihomed: rec.role.multihomed, Position: rec.role.position, Secondary: p.c.secondary, OwnTable: p.c.secondary && p.c.choice.Docker != nil,
 		DockerResolver: p.c.hasDockerResolver(rec), Nameservers: p.c.nameservers(),
 	}
 	connection := p.c.connection(rec.shared.network)

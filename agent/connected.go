@@ -45,5 +45,6 @@ func (c *container) connection(network string) DockerLink {
 // After `stellar docker disconnect`, the endpoint needs one last update. The check of r.endpoint.Connected covers that
 // case.
 func (c *container) followsDocker(r *record) bool {
-	return r.onDockerBridge() || r.endpoint.Connected || c.connection(r.shared.network).Connected
+	isBesideDocker := r.endpoint.Secondary && c.choice.Docker != nil
+	return r.onDockerBridge() || isBesideDocker || r.endpoint.Connected || c.connection(r.shared.network).Connected
 }

@@ -54,6 +54,7 @@ func (rep *reporter) describe(rec *record) Endpoint {
 	if rec.endpoint != nil {
 		e.NetNS, e.DefaultRoute, e.DockerAddress = rec.nsid.Ino, rec.routed, rec.endpoint.DockerAddr
 		e.ConnectedAddress, e.NoDNSRoute = rec.endpoint.ConnectedAddr, rec.endpoint.NoDNSRoute
+		e.Secondary, e.HostAddress = rec.endpoint.Secondary, rec.endpoint.HostAddr
 		e.MAC, e.Ifname, e.HostIfname = rec.endpoint.MAC.String(), rec.endpoint.Ifname, rec.endpoint.HostIfname
 		rep.agent.describeIPv6(&e, rec.owner)
 		rep.describeIPv6Ports(rec, &e)

@@ -14,7 +14,9 @@ import (
 
 // admit gives a link that is not up yet the right to speak for the endpoint.
 func (a *attachment) admit() error {
-	return a.links.filters.guard.admit(a.name, admission{owner: a.spec.Owner, index: a.index, mac: a.spec.MAC, addr: a.spec.Addr, routed: a.routing.network.routed})
+	return a.links.filters.guard.admit(a.name, admission{
+		owner: a.spec.Owner, index: a.index, mac: a.spec.MAC, addr: a.spec.Addr, routed: a.routing.network.routed, secondary: a.spec.Secondary,
+	})
 }
 
 // GuardPorts names the ports of other nodes' agents, which no container of this node may reach.
@@ -69,6 +71,7 @@ func (fs *filters) admissions(c *nlx.Conn, admitted map[string]admission, instal
 			if a.mac == nil && known.Addr == ep.Addr {
 				a.mac = known.MAC
 			}
+			a.secondary = a.secondary || known.Secondary && known.Addr == ep.Addr
 		}
 		if a.mac == nil {
 			a.mac = guestMAC(c, ep)

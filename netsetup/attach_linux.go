@@ -145,7 +145,7 @@ func (ls *endpointLinks) attach(ctx context.Context, spec Spec, t *Timing) (Endp
 		return Endpoint{}, err
 	}
 	defer a.guest.Close()
-	if err := a.observeConnected(); err != nil {
+	if err := a.observeOtherNetworks(); err != nil {
 		return Endpoint{}, err
 	}
 	t.Open = time.Since(mark)
@@ -178,6 +178,8 @@ type attachment struct {
 	downs      uint32   // see endpoint.downs
 
 	dockerAddr netip.Prefix // Endpoint.ConnectedAddr, with the length of its subnet
+	hostAddr   netip.Addr   // Endpoint.HostAddr
+	hostAddrs  []nlx.Addr   // all addresses of the host; set only for a secondary or connected interface
 }
 
 // finish adds IPv6 and enters the endpoint into the table.
@@ -219,7 +221,7 @@ func (a *attachment) endpoint() endpoint {
 			Owner: a.spec.Owner, Node: a.links.cfg.Node.Short(), Addr: a.spec.Addr, MAC: a.spec.MAC,
 			Ifname: a.spec.Ifname, HostIfname: a.name, HostIndex: a.index, NSID: a.spec.NS.id, Up: true,
 			Apart: a.routing.network.named, Routed: a.routing.network.routed, Connected: a.spec.Connected, ConnectedAddr: a.dockerAddr.Addr(),
-			NoDNSRoute: a.routing.noDNSRoute,
+			NoDNSRoute: a.routing.noDNSRoute, Secondary: a.spec.Secondary, HostAddr: a.hostAddr,
 		},
 		alias: a.alias, mtu: a.spec.MTU, pid: a.spec.NS.pid, downs: a.downs, routing: a.routing,
 		guest: guestLink{a.hostLink.NetNsID, a.peer}, nsPath: a.spec.NS.file.Name(),

@@ -69,6 +69,8 @@ type Config struct {
 	// AgentPorts are the TCP ports that the agent listens on, 0.0.0.0 for all
 	// addresses. No container reaches them. Nil: none.
 	AgentPorts []netip.AddrPort
+	// Metrics is the address at which the agent serves metrics. It is zero unless all containers may read them.
+	Metrics netip.AddrPort
 
 	// HostNS is the namespace that holds the bridge; nil: the namespace of the
 	// goroutine that calls New. It is only read by New.
@@ -215,6 +217,9 @@ type Spec struct {
 	// destination, the lower Position wins.
 	Multihomed bool
 	Position   int
+	// Secondary is true if the container's way out is another program's interface. Through this one, it then connects
+	// only to containers, to the DNS server and to the metrics.
+	Secondary bool
 	// OwnTable keeps the routes to Stellar's networks out of the main table, for a namespace whose other
 	// network is Docker's. It excludes DefaultRoute.
 	OwnTable bool

@@ -20,10 +20,13 @@ import (
 // Docker's interface.
 var looseReversePath = nlx.Setting{Number: nlx.ConfRPFilter, Value: 2}
 
-// observeConnected prepares to attach a container in a connected Docker network. It verifies that the container really
-// has its Docker address. It also reads the host's addresses to decide whether the container can have on-link routes.
-func (a *attachment) observeConnected() error {
-	if !a.spec.Connected {
+// observeOtherNetworks prepares to attach a container that has another program's interface too, and finds the host's
+// address there.
+//
+// In a connected Docker network, it verifies that the container really has its Docker address. It also decides whether
+// the container can have on-link routes.
+func (a *attachment) observeOtherNetworks() error {
+	if !a.spec.Connected && !a.spec.Secondary {
 		return nil
 	}
 	hostAddrs, hostErr := a.host.Addrs()
@@ -34,13 +37,29 @@ func (a *attachment) observeConnected() error {
 	// After a crash, Docker's files may name an address that now belongs to another container.
 	if found, ok := findAddr(guestAddrs, a.spec.ConnectedAddr); ok {
 		a.dockerAddr = found.Prefix
+		guestAddrs = slices.Insert(guestAddrs, 0, found)
 	}
+	a.hostAddrs, a.hostAddr = hostAddrs, sharedSubnetAddr(hostAddrs, guestAddrs, a.links.cfg.Gateway)
 	// Omit the on-link routes if the Stellar network overlaps one of the host's subnets, such as a Docker network.
 	// Docker refuses to assign an address if the container's main table already has a route that covers it.
 	prefixes := a.links.filters.networks.Load().prefixesOf(a.routing.network.Prefix)
 	overlaps := slices.ContainsFunc(hostAddrs, func(have nlx.Addr) bool { return slices.ContainsFunc(prefixes, have.Prefix.Overlaps) })
-	a.routing.onLink = a.spec.OwnTable && a.routing.network.named && !overlaps
+	a.routing.onLink = a.spec.Connected && a.spec.OwnTable && a.routing.network.named && !overlaps
 	return nil
+}
+
+// sharedSubnetAddr returns the host's address in the first of a container's subnets that the host has too, such as the
+// gateway of Docker's bridge. It skips loopback and Stellar's gateway, and returns zero if nothing else is shared.
+func sharedSubnetAddr(hostAddrs, guestAddrs []nlx.Addr, gateway netip.Addr) netip.Addr {
+	for _, guest := range guestAddrs {
+		for _, host := range hostAddrs {
+			addr := host.Prefix.Addr()
+			if host.Prefix.Masked() == guest.Prefix.Masked() && addr != gateway && !addr.IsLoopback() {
+				return addr
+			}
+		}
+	}
+	return netip.Addr{}
 }
 
 // syncTranslation writes the NAT and routing rules of a connected network into the container. It removes those rules

@@ -44,7 +44,7 @@ func newConnectedBed(t *testing.T, change ...func(*Config)) *connectedBed {
 	b.c, b.remote = b.container(connectedLease), b.attach(remoteLease)
 	spec := &b.c.spec
 	spec.Owner.Namespace, spec.Owner.Interface = dockerstate.Namespace, "stellar0"
-	spec.DefaultRoute, spec.OwnTable, spec.Connected = false, true, true
+	spec.DefaultRoute, spec.OwnTable, spec.Connected, spec.Secondary = false, true, true, true
 	b.c.run("sh", "-ec", "ip link set lo up; echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter; echo 0 >/proc/sys/net/ipv4/icmp_ratemask")
 	return b
 }
@@ -132,8 +132,10 @@ func TestConnectedClientBindsEitherAddress(t *testing.T) {
 	t.Parallel()
 	b := newConnectedBed(t).start()
 	serve(t, b.docker.Do, "neighbour", dockerNeighbour+":80")
+	serve(t, b.docker.Do, "internet", publishedClient+":80")
 	serve(t, b.remote.in, "remote", remoteLease+":80")
 	for _, bound := range []string{"", connectedDocker, connectedLease} {
+		mustAnswer(t, b.c.in, bound, publishedClient+":80", "internet "+connectedDocker)
 		mustAnswer(t, b.c.in, bound, dockerNeighbour+":80", "neighbour "+connectedDocker)
 		mustAnswer(t, b.c.in, bound, remoteLease+":80", "remote "+connectedLease)
 	}

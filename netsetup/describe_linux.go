@@ -16,7 +16,7 @@ func (env *env) describeHost() noderules.Host {
 	c := env.cfg
 	h := noderules.Host{
 		Range: c.Network, Subnet: c.Subnet, Gateway: c.Gateway, NamedGateway: RoutedGateway, Tunnel: c.Tunnel,
-		AgentPorts: c.AgentPorts, ProbePort: c.ProbePort, Masquerade: c.Masquerade, HasIPv6: env.hasIPv6, RewriteRefused: c.rewriteRefused,
+		AgentPorts: c.AgentPorts, Metrics: c.Metrics, ProbePort: c.ProbePort, Masquerade: c.Masquerade, HasIPv6: env.hasIPv6, RewriteRefused: c.rewriteRefused,
 	}
 	if !c.routed() {
 		h.Bridge = c.Bridge

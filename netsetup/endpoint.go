@@ -35,6 +35,10 @@ type Endpoint struct {
 	// that address.
 	Connected     bool
 	ConnectedAddr netip.Addr
+	// Secondary repeats the Spec of the last Attach. HostAddr is then the host's address on the container's other
+	// interface, or zero if that interface does not lead to the host, or does not exist yet.
+	Secondary bool
+	HostAddr  netip.Addr
 	// NoDNSRoute is true if the container has no host route to the node's DNS server; see Spec.Nameservers.
 	NoDNSRoute bool
 }

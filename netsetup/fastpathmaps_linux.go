@@ -81,6 +81,9 @@ func (f *fastPath) entryOf(ep endpoint) (e fastpath.Endpoint, ok bool) {
 	if ep.leaving || !f.filtered[ep.HostIndex] || !isAdmitted {
 		return e, false
 	}
+	if admitted.secondary && !ep.Apart { // The fast path would take it to the other nodes' own addresses in this network.
+		return e, false
+	}
 	isolated := !networks.isLeftover(ep) && f.filters.isolationFault(ep.Addr) == nil
 	if !isolated || f.foreignUseOf(ep) != "" {
 		return e, false

@@ -22,15 +22,16 @@ type guard struct {
 
 // admission is one element of a set, and the link that it is for.
 type admission struct {
-	owner  ipam.Owner
-	index  int
-	mac    net.HardwareAddr
-	addr   netip.Addr
-	routed bool // Endpoint.Routed
+	owner     ipam.Owner
+	index     int
+	mac       net.HardwareAddr
+	addr      netip.Addr
+	routed    bool // Endpoint.Routed
+	secondary bool // Spec.Secondary
 }
 
 func (a admission) describe() noderules.Endpoint {
-	return noderules.Endpoint{MAC: a.mac, Addr: a.addr, Routed: a.routed}
+	return noderules.Endpoint{MAC: a.mac, Addr: a.addr, Routed: a.routed, Secondary: a.secondary}
 }
 
 func describeAdmissions(admitted map[string]admission) map[string]noderules.Endpoint {

@@ -95,6 +95,9 @@ func removeGuestRules(ns *Namespace, index int) error {
 		}
 	}
 	var errs []error
+	if !needed[ownTable] {
+		errs = append(errs, syncThrowRoutes(guest, nil))
+	}
 	for _, r := range slices.Concat(rules4, rules6) {
 		keep := needed[r.Table]
 		if r.Priority == otherRulePriority {

@@ -61,7 +61,7 @@ func newDualHost(t *testing.T, change ...func(*Config)) *dualHost {
 	h.grant(Grant{From: staging.Prefix, To: savedInternal.Prefix, Protocol: unix.IPPROTO_TCP, Port: 5432})
 	h.setIngress(Ingress{Networks: []NetworkIngress{{Prefix: h.cfg.Network}}})
 	err := errors.Join(h.n.GuardPorts([]netip.AddrPort{netip.MustParseAddrPort("0.0.0.0:9642")}),
-		h.n.SetNodeAddresses(t.Context(), []netip.Addr{netip.MustParseAddr(peerNode)}, true))
+		h.n.SetNodeAddresses(t.Context(), []netip.Addr{netip.MustParseAddr(peerNode)}, nil, true))
 	if err != nil {
 		t.Fatal(err)
 	}

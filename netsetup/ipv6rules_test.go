@@ -15,9 +15,11 @@ import (
 // withoutCounterpart says why a table, or a rule with this comment, exists for IPv4 alone. The reason for
 // a rule also covers the chains to which only such rules lead.
 var withoutCounterpart = map[string]string{
-	"arp stellar":                                                           "containers' neighbour discovery is dropped",
-	"check sources against allow-from":                                      "chain prerouting drops everything to the prefix",
-	"check packets to other nodes' own addresses":                           "chain prerouting drops everything to the prefix",
+	"arp stellar":                                    "containers' neighbour discovery is dropped",
+	"check sources against allow-from":               "chain prerouting drops everything to the prefix",
+	"check packets to this node's WireGuard clients": "the clients have no IPv6",
+	"limit the foreign interfaces of this node's containers to the metrics": "chain prerouting drops everything to the prefix",
+	"limit managed bridges to the metrics":                                  "the managed bridges have no IPv6",
 	"drop unencrypted packets from peers that must use the tunnel":          "chain prerouting drops everything from the prefix",
 	"translate DNS queries to the gateway":                                  "the server has no IPv6 address",
 	"protect the DNS server's port":                                         "the server has no IPv6 address",

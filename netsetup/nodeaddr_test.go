@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestNodeAddresses: another node's subnet address reaches every network and is reached like any
-// address of a node. The container next to it gains nothing.
+// TestNodeAddresses: another node's subnet address reaches every network, and no container
+// reaches that address through the tunnel. The container next to it gains nothing.
 func TestNodeAddresses(t *testing.T) {
 	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
@@ -37,7 +37,7 @@ func TestNodeAddresses(t *testing.T) {
 		first, named, closed := b.attach("172.16.0.2"), b.attach("172.31.240.1"), b.attach("10.99.0.1")
 		set := func(complete bool, addrs ...netip.Addr) {
 			t.Helper()
-			if err := b.n.SetNodeAddresses(t.Context(), addrs, complete); err != nil {
+			if err := b.n.SetNodeAddresses(t.Context(), addrs, nil, complete); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -59,7 +59,8 @@ func TestNodeAddresses(t *testing.T) {
 		reaches(node, named, true)
 		reaches(node, closed, true)
 		reaches(neighbour, named, false)
-		mustPing(t, named, node)
+		refused(named, node)
+		refused(first, node)
 		refused(named, neighbour)
 		refused(closed, node)
 		refused(first, named.spec.Addr.String())

@@ -3,6 +3,8 @@ package netsetup
 import (
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
 // TestOwnTable: beside a network like Docker's, inside the cluster's range, the main table has no route
@@ -15,7 +17,9 @@ func TestOwnTable(t *testing.T) {
 		peer, c := b.attach("172.16.0.2"), b.container("172.16.0.3")
 		c.run("sh", "-ec", `ip link add docker type veth peer name other; ip link set docker up; ip link set other up
 			ip address add 172.17.0.2/16 dev docker; ip route add default via 172.17.0.1; echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter`)
-		c.spec.DefaultRoute, c.spec.OwnTable = false, true
+		c.spec.Owner.Namespace = dockerstate.Namespace
+		b.host.Run(t, "ip", "address", "add", "172.19.0.1/32", "dev", "lo") // the gateway of another Docker network
+		c.spec.DefaultRoute, c.spec.OwnTable, c.spec.Secondary = false, true, true
 		state := ""
 		for _, damage := range []string{"true", "true", "ip rule delete pref 32002; ip route flush table 999"} {
 			c.run("sh", "-ec", damage)
@@ -28,7 +32,8 @@ func TestOwnTable(t *testing.T) {
 			} else {
 				state = now
 			}
-			mustPing(t, c, "172.16.0.2", b.gateway())
+			mustPing(t, c, "172.16.0.2")
+			awaitPing(t, b.host, "172.16.0.3", true)
 			mustPing(t, peer, "172.16.0.3")
 		}
 		if main := c.run("ip", "route", "show", "match", "172.18.0.0/16"); strings.Contains(main, "eth0") {
@@ -37,8 +42,15 @@ func TestOwnTable(t *testing.T) {
 		c.leavesBy("eth0", "172.16.4.2")
 		c.leavesBy("eth0", "192.0.2.254", "from", "172.16.0.3")
 		c.leavesBy("docker", "172.17.0.3")
+		c.leavesBy("docker", "172.19.0.1")
 		c.leavesBy("docker", "192.0.2.254")
 		c.leavesBy("docker", "172.16.0.2", "from", "172.17.0.2")
 		c.leavesBy("docker", "172.31.0.9", "from", "172.17.0.2")
+		if err := b.n.Detach(t.Context(), c.spec.Owner); err != nil {
+			t.Fatal(err)
+		}
+		if left := c.run("ip", "route", "show", "table", "all", "type", "throw"); left != "" {
+			t.Errorf("the detach has left: %s", left)
+		}
 	})
 }

@@ -43,7 +43,7 @@ func testProbesAreReset(t *testing.T, link, tunnel string) {
 			b.host.Run(t, "ip", "route", "add", addr, "dev", link)
 		}
 		peer.Run(t, "ip", "route", "add", "default", "dev", link)
-		if err := b.ensure().n.SetNodeAddresses(t.Context(), []netip.Addr{netip.MustParseAddr(node)}, true); err != nil {
+		if err := b.ensure().n.SetNodeAddresses(t.Context(), []netip.Addr{netip.MustParseAddr(node)}, nil, true); err != nil {
 			t.Fatal(err)
 		}
 		saved := filepath.Join(t.TempDir(), "saved.nft")

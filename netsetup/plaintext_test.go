@@ -30,6 +30,10 @@ func TestBlockPlainFrom(t *testing.T) {
 		b.host.Run(t, "ip", "address", "add", "172.16.0.0/32", "dev", tunnel)
 		b.host.Run(t, "sysctl", "-qw", "net.ipv4.ip_forward=1")
 		b.ensure().attach(container)
+		nodes := []netip.Addr{netip.MustParseAddr(listed), netip.MustParseAddr(other), netip.MustParseAddr(byTunnel)} // Only nodes reach a client.
+		if err := b.n.SetNodeAddresses(t.Context(), nodes, nil, true); err != nil {
+			t.Fatal(err)
+		}
 		for _, a := range []string{client, transit, byTunnel} {
 			far.Run(t, "ip", "address", "add", a+"/32", "dev", tunnel)
 			b.host.Run(t, "ip", "route", "add", a, "dev", tunnel)

@@ -55,7 +55,7 @@ func attachedEndpoints(all []agent.Endpoint) (attached []forwards.Endpoint) {
 		if e.HostIfname == "" {
 			continue
 		}
-		out := forwards.Endpoint{Lease: e.Address, HostIfname: e.HostIfname, PID: e.PID}
+		out := forwards.Endpoint{Lease: e.Address, Network: e.Network, ConnectedAddress: e.ConnectedAddress, HostIfname: e.HostIfname, PID: e.PID}
 		if e.DockerAddress.IsValid() {
 			out.DockerAddress, out.DockerBridge = e.DockerAddress, e.Owner.Interface
 		} else {

@@ -9,17 +9,7 @@ import (
 
 // guardedPorts returns the agent's TCP listeners that no container may reach.
 func (n *Node) guardedPorts() []netip.AddrPort {
-	c := n.opts.Config
-	isOpen := func(p netip.AddrPort) bool { return p == c.MetricsListen && containersReadMetrics(c) }
-	return slices.DeleteFunc(n.agentPorts(), isOpen)
-}
-
-// containersReadMetrics reports whether the operator has named an address in a network for the metrics. Containers may
-// then read the metrics, as the other machines of that network do. A wildcard stays closed to containers, because it
-// includes the containers' gateways, whether or not the operator has thought of them.
-func containersReadMetrics(c config.Config) bool {
-	addr := c.MetricsListen.Addr().Unmap()
-	return addr.IsValid() && !addr.IsLoopback() && !addr.IsUnspecified()
+	return slices.DeleteFunc(n.agentPorts(), func(p netip.AddrPort) bool { return p == n.opts.Config.OpenMetrics() })
 }
 
 // guardedMetricsPort returns the port of the other nodes' metrics, if this node's containers must not reach that port.

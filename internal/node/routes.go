@@ -28,13 +28,16 @@ func (n *Node) advancePaths(p *parts) {
 	if err := p.blockPlain(); err != nil {
 		n.log.Warn("cannot block unencrypted packets, will retry", "err", err)
 	}
-	var addrs []netip.Addr
+	var addrs, clients []netip.Addr
 	var ports []netip.AddrPort
 	probes := &monitor.Update{Partial: !w.Complete || w.Reclaim}
 	p.View(func(s *ipam.State) {
 		addrs, ports, probes.Targets = reach.PeerSubnetAddresses(s, n.id.ID), othersPorts(s, n.id.ID, n.opts.Config), reach.ProbeTargets(s, n.id.ID, w)
+		for _, lease := range s.Clients() {
+			clients = append(clients, lease.Addr)
+		}
 	})
-	if err := p.Net.SetNodeAddresses(context.Background(), addrs, !probes.Partial); err != nil {
+	if err := p.Net.SetNodeAddresses(context.Background(), addrs, clients, !probes.Partial); err != nil {
 		n.log.Warn("other nodes may not reach named networks through the tunnel, will retry", "err", err)
 	}
 	if w.Complete {
@@ -104,7 +107,13 @@ func (p *parts) applied(deltas []ipam.Delta) {
 			p.joins.observe(d.Node)
 		case ipam.NetworkPut, ipam.NetworkRemoved:
 			changed = true
-		case ipam.LeasePut, ipam.LeaseRemoved, ipam.ServicePut:
+		case ipam.LeasePut:
+			changed = changed || d.Lease.Owner.Kind == ipam.OwnerClient
+			p.Forwards.TargetsChanged()
+		case ipam.LeaseRemoved:
+			changed = changed || d.Lease.Owner.Kind == ipam.OwnerClient
+			p.Forwards.TargetsChanged()
+		case ipam.ServicePut:
 			p.Forwards.TargetsChanged()
 		}
 	}

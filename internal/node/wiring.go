@@ -35,6 +35,7 @@ func (n *Node) netConfig(p *parts) netsetup.Config {
 		FastPath:      n.opts.Config.FastPath,
 		DNS:           n.opts.Config.DNS.Enabled,
 		AgentPorts:    n.guardedPorts(),
+		Metrics:       n.opts.Config.OpenMetrics(),
 		Logger:        n.log,
 		ForbiddenPIDs: func() []int { return []int{p.Containerd.ServerPID()} },
 		OnIPv6Status:  p.ipv6Changed,

@@ -250,3 +250,13 @@ func (c Config) LogLevel() slog.Level {
 	}
 	return l
 }
+
+// OpenMetrics returns the address of the metrics if containers may read them, or else zero. They may if the operator has
+// named an address in a network, whose other machines read the metrics too. A wildcard stays closed to containers,
+// because it includes the containers' gateways, whether or not the operator has thought of them.
+func (c Config) OpenMetrics() netip.AddrPort {
+	if addr := c.MetricsListen.Addr().Unmap(); addr.IsLoopback() || addr.IsUnspecified() {
+		return netip.AddrPort{}
+	}
+	return c.MetricsListen
+}

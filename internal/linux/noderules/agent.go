@@ -19,7 +19,8 @@ const (
 	chainAgent = "agent"
 
 	// containerDSCP is the DSCP value that identifies a packet as coming from a container, even after masquerading. It
-	// is set on TCP packets whose destination port is used by any agent. RFC 2474 reserves the value for local use.
+	// is set on TCP packets whose destination port is used by any agent, and by metricsOnlyChain. RFC 2474 reserves the
+	// value for local use.
 	containerDSCP = 0b101011
 )
 

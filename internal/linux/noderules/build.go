@@ -55,12 +55,14 @@ func (b *builder) arrivingPackets() {
 		b.filterRoutedSources(), // This check ends the chain for the packets of containers.
 		b.requireTunnelFrom(),
 		b.limitTunnelSources(),
+		b.dropTaggedRequests(),
 		b.dropPlainIPv6In())
 	b.ip.filter(layout.Fragments, rules.Prerouting, afterReassembly,
 		dropIPv6Fragments())
 	b.ip.filter(layout.BeforeDNAT, rules.Prerouting, beforeDNAT,
 		b.limitInternalDNS(),
 		b.dropUnlistedRequests(),
+		b.dropVisitorRequests(),
 		b.admitForwardedClients(),
 		b.admitExitRequests(),
 		b.labelSourceRouted())
@@ -90,12 +92,13 @@ func (b *builder) forwardedPackets() {
 		b.acceptUnrelated(),
 		b.requireTunnelTo(nil),
 		b.refuseIPv6WithoutMasquerade(),
+		b.protectPortsFromSecondaries(),
 		b.acceptInsideNetworks(),
 		b.confineClients(),
-		b.protectTunnelledHosts(),
-		b.checkDockerBridges(), // The next two checks read the mark that this check sets.
+		b.checkDockerBridges(), // The next checks read the mark that this check sets.
 		b.checkAllowFrom(),
 		b.isolateNetworks(),
+		b.limitDestinations(),
 		b.protectOtherAgents())
 	b.ip.filter(layout.ForwardLast, rules.Forward, afterIptables,
 		b.checkDeliveryBridges(),
@@ -103,9 +106,16 @@ func (b *builder) forwardedPackets() {
 		b.unmarkApproved())
 }
 
+// limitDestinations returns the checks of the destinations that are not containers. The default network has such
+// addresses too, so its shortcut repeats these checks.
+func (b *builder) limitDestinations() []rules.Rule {
+	return slices.Concat(b.confineSecondaries(), b.protectClients(), b.protectOtherHosts())
+}
+
 func (b *builder) hostPackets() {
 	b.ip.filter(layout.Input, rules.Input, beforeConntrack,
 		b.protectHostFromExitClients(),
+		b.protectHostFromSecondaries(),
 		b.jumpToServiceChecks( // A check in this list sees only the addresses and ports that the guards name.
 			b.answerProbes(),
 			b.protectDockerGateways(),
@@ -148,6 +158,7 @@ func (b *builder) leavingPackets() {
 		b.translateHostQueries())
 	b.ip.filter(layout.UplinkOut, rules.Postrouting, afterSNAT,
 		b.dropUnlistedReplies(),
+		b.dropVisitorReplies(),
 		b.dropPlainIPv6Out())
 }
 

@@ -21,7 +21,7 @@ const (
 	// containerRaw is the priority of iptables' table raw, which precedes connection tracking.
 	containerRaw = -300
 
-	chainToDocker, chainToLease = "to-docker", "to-lease"
+	chainToDocker, chainToLease, chainFromLease = "to-docker", "to-lease", "from-lease"
 
 	// refusedPortsSet holds the TCP ports at which the container has called its Docker address and found no server.
 	refusedPortsSet     = "refused-ports"
@@ -74,7 +74,7 @@ func (l ConnectedLink) sourceChain() rules.Chain {
 	comment := fmt.Sprintf("use the lease as the source on Stellar's interface (%08x)", crc32.ChecksumIEEE(fmt.Append(nil, l)))
 	list := oneRule(comment, out(l.Ifname), rules.Source.Not(l.Lease.AsSlice()...), rules.FromHost(), rules.SendAs(l.Lease))
 	if l.Docker.IsValid() {
-		list = append(list, rule("use Docker's address as the source for neighbours", fromAddr(l.Lease), rules.HasLabel(layout.ViaDockerLabel), rules.SendAs(l.Docker.Addr())))
+		list = append(list, rule("use Docker's address as the source outside the cluster", fromAddr(l.Lease), rules.HasLabel(layout.ViaDockerLabel), rules.Masquerade()))
 	}
 	return rules.Chain{Name: "sources", Type: rules.NAT, Hook: rules.Postrouting, Priority: afterContainerSNAT, Rules: list}
 }
@@ -83,10 +83,17 @@ func (l ConnectedLink) sourceChain() rules.Chain {
 // by the interface that has its socket's address.
 func (l ConnectedLink) routingChains() []rules.Chain {
 	docker := l.Docker.Addr()
-	toNeighbour := slices.Concat(rules.Destination.Within(l.Docker.Masked()), rules.NotToHost(), rules.ConnState.Has(rules.StateNew))
+	// Stellar's interface leads only to l.Routed. So a client that has bound the lease needs Docker's interface for its
+	// neighbours, its host and the internet.
+	viaDocker := slices.Concat(rules.SetLabel(layout.ViaDockerLabel), rules.Return())
+	fromLease := oneRule("label connections to neighbours", rules.Destination.Within(l.Docker.Masked()), viaDocker)
+	for _, prefix := range l.Routed {
+		fromLease = append(fromLease, rule("skip connections to "+prefix.String(), rules.Destination.Within(prefix), rules.Return()))
+	}
 	return []rules.Chain{
+		{Name: chainFromLease, Rules: append(fromLease, rule("label all other connections", viaDocker))},
 		{Name: "departures", Type: rules.Route, Hook: rules.Output, Rules: []rules.Rule{
-			rule("label connections from the lease to neighbours", fromAddr(l.Lease), toNeighbour, rules.SetLabel(layout.ViaDockerLabel)),
+			rule("check new connections from the lease", fromAddr(l.Lease), rules.ConnState.Has(rules.StateNew), rules.NotToHost(), rules.Jump(chainFromLease)),
 			rule("route translated connections through Stellar's interface", fromAddr(docker), rules.HasLabel(layout.ViaStellarLabel), rules.SetMark(l.StellarMark)),
 			rule("route translated connections through Docker's interface", fromAddr(l.Lease), rules.HasLabel(layout.ViaDockerLabel), rules.SetMark(l.DockerMark)),
 		}},

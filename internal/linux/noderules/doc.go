@@ -11,7 +11,7 @@
 //     that container's MAC and IP address (source.go). Packets from a peer that must use the tunnel are dropped unless
 //     they came through the tunnel (tunnel.go). Both checks precede connection tracking.
 //  2. Before destination NAT, internal networks are kept from foreign DNS servers (dns.go). The listener of a forwarded
-//     port applies its allow-list (forwardclients.go), and the container's node admits the clients (forwardtarget.go).
+//     port applies its allow-list (forwardclients.go, forwardvisitors.go), and the container's node admits the clients (forwardtarget.go).
 //  3. Destination NAT translates a lease to the address that Docker has assigned (dockernat.go), and a forwarded or
 //     published port to its container (forwardlistener.go, published.go).
 //  4. After destination NAT, a reply gets a mark if it must leave by a certain interface (replies.go, forwardtarget.go).
@@ -19,17 +19,19 @@
 //     An exit node decides on its clients' packets before that (exitnode.go).
 //     The chain then accepts a packet that has nothing to do with Stellar, drops a packet that would bypass the tunnel, and
 //     accepts a packet inside one network (shortcut.go).
-//  6. Every other packet passes the remaining checks of that chain: WireGuard clients stay in the cluster (transit.go),
-//     only Stellar's containers reach another node's own addresses through the tunnel (nodeaccess.go),
+//  6. Every other packet passes the remaining checks of that chain: WireGuard clients stay in the cluster (clients.go),
 //     Docker's bridges use their own addresses (docker.go), outside sources need --allow-from (ingress.go), traffic
-//     between networks needs a grant (isolation.go), and no container reaches another node's agent (agent.go).
+//     between networks needs a grant (isolation.go), and a second interface leads only to containers (secondary.go).
+//     No container reaches a WireGuard client (clients.go), another node's own addresses through the tunnel
+//     (nodeaccess.go), or another node's agent (agent.go).
 //  7. The host's own rules follow, because an accept ends only Stellar's chain. If iptables drops by default, it gets
 //     an exception after the user's rules, which a packet without a cluster address leaves at once (iptables.go).
 //  8. Source NAT translates Docker's address to the lease, or masquerades a packet that leaves the cluster (egress.go).
 //  9. On Docker's bridges, a pin drops the packet if Docker has given its destination to another container (pin.go).
 //
 // A packet for the host itself passes the chain "input" in place of steps 5 to 9. That chain protects the agent's
-// ports and the DNS server, and checks only the packets to their addresses and ports (input.go).
+// ports and the DNS server, and checks only the packets to their addresses and ports (input.go), and those of
+// secondary endpoints (secondary.go).
 //
 // No check accepts a packet merely because its connection is established. Revoking access therefore ends open connections.
 //

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"go4.org/netipx"
+
 	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/rules"
 )
@@ -177,16 +179,19 @@ func (b *builder) unmarkApproved() []rules.Rule {
 		rule("remove the mark from packets to managed bridges", b.toManagedBridge(), unmark))
 }
 
-// protectDockerGateways returns rules that block connections from other machines to the gateway addresses of Stellar's
-// Docker bridges. The rules run in the input hook. They also run before destination NAT, which could otherwise divert
-// such a connection to a published port.
+// protectDockerGateways returns rules that block connections from other machines to the gateway and broadcast
+// addresses of Stellar's Docker bridges. The rules run in the input hook. They also run before destination NAT, which
+// could otherwise divert such a connection to a published port.
 func (b *builder) protectDockerGateways() []rules.Rule {
 	if len(b.bridges) == 0 {
 		return nil
 	}
 	var gateways []netip.Addr
-	for _, pool := range b.pools() {
-		gateways = append(gateways, pool.Addr())
+	for _, bridge := range b.bridges {
+		gateways = append(gateways, bridge.Pool.Addr())
+		if broadcast := netipx.PrefixLastIP(bridge.Prefixes[0]); bridge.Pool.Contains(broadcast) {
+			gateways = append(gateways, broadcast)
+		}
 	}
 	toGateway := slices.Concat(nearby(rules.Destination, b.pools()...), rules.In(b.ip.addressSet("gateways", gateways), rules.Destination))
 	return ipv4Only(rule("drop other machines' requests to a managed bridge's gateway", toGateway, rules.NotIn(bridgeSet, rules.InName), b.isBridgeOrUplink(rules.InName), request(), deny()))

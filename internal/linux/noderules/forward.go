@@ -154,7 +154,7 @@ func (b *builder) translateForwardedSources() []rules.Rule {
 		}
 		list = append(list, forBothRoles("masquerade the clients of "+d.Ports.String(), toAddr(d.Addr), rules.Protocol.Is(d.Ports.Protocol), statement)...)
 	}
-	list = slices.Concat(list, b.hideClusterSources(), forBothRoles("keep the client's address", rules.KeepSource()))
+	list = slices.Concat(list, b.usePublicSource(), b.hideClusterSources(), forBothRoles("keep the client's address", rules.KeepSource()))
 	return oneRule("translate the sources of forwarded ports' clients", b.ip.jumpIPv4(layout.ForwardedSources, list...))
 }
 

@@ -15,6 +15,10 @@ func (b *builder) listenerUplinks() string {
 	return b.ip.interfaceSet("uplinks", b.Forwards.Host.Uplinks)
 }
 
+func (b *builder) privateRanges() string {
+	return b.ip.rangeSet("private", spansOf(publish.PrivateRanges(publish.IPv4)...))
+}
+
 // passLocalResolvers returns rules that apply verdict to queries for the host's own DNS servers. Without these rules,
 // publishing or forwarding port 53 on all addresses would divert the queries to a container.
 func passLocalResolvers(ownDNS netip.Addr, verdict rules.Expr) (list []rules.Rule) {
@@ -55,10 +59,10 @@ func (b *builder) translateListenerPorts() []rules.Rule {
 		}
 		var clients rules.Expr
 		if l.Ports.Private {
-			clients = rules.In(b.ip.rangeSet("private", spansOf(publish.PrivateRanges(publish.IPv4)...)), rules.Source)
+			clients = rules.In(b.privateRanges(), rules.Source)
 		}
 		list = append(list, rule("drop cluster sources that arrive on an uplink", toPorts(l.Ports), spoofed, deny()))
-		list = append(list, b.translateListener(i, clients)...)
+		list = slices.Concat(list, b.labelVisitors(i), b.translateListener(i, clients))
 	}
 	return oneRule("translate connections to forwarded ports", b.ip.jumpIPv4("listen", list...))
 }

@@ -51,6 +51,8 @@ func TestInputGuardsChangeNoVerdict(t *testing.T) {
 			n := mixedHost()
 			n.AgentPorts = append(n.AgentPorts, netip.MustParseAddrPort("192.0.2.1:7000"))
 			n.NodeAddrs = append(n.NodeAddrs, addr("10.208.8.2"))
+			delete(n.Endpoints, "veth-beside") // Secondary endpoints have a check before the guards.
+			delete(n.Endpoints, "veth-connected")
 			change(&n)
 			r := newHost(t)
 			startWriter(t, r.NetNS, n)

@@ -60,6 +60,7 @@ func (w *Writer) Installed(h Host) (Installed, error) {
 		Endpoints:     parseEndpoints(own, h),
 		Agents:        parseAgents(own[agentSet]),
 		NodeAddrs:     slices.SortedFunc(maps.Keys(addressPairsIn(own[nodeAddrSet])), netip.Addr.Compare),
+		OtherClients:  slices.SortedFunc(maps.Keys(addressPairsIn(own[otherClientSet])), netip.Addr.Compare),
 		TunnelTo:      parseTunnelTo(own[tunnelToSet], h.Subnet.Bits()),
 		TunnelFrom:    prefixesIn(setsOf(rules.IPv4, layout.FormerSources)[tunnelFromSet]),
 		Networks:      ParseNetworks(h.Range, setsOf(rules.IPv4, layout.FormerNetworks)),
@@ -146,7 +147,9 @@ func parseEndpoints(have rules.Elements, h Host) map[string]Endpoint {
 	endpoints := map[string]Endpoint{}
 	for _, set := range []string{endpointSet, routedSet} {
 		for _, key := range keysOfSize(have[set], addrOffset+net.IPv4len) {
-			endpoints[nameAt(key, 0)] = Endpoint{MAC: key[macOffset:][:macSize], Addr: addrAt(key, addrOffset), Routed: set == h.endpointSetFor(true)}
+			e := Endpoint{MAC: key[macOffset:][:macSize], Addr: addrAt(key, addrOffset), Routed: set == h.endpointSetFor(true)}
+			_, e.Secondary = have[secondarySet][e.secondaryKey()]
+			endpoints[nameAt(key, 0)] = e
 		}
 	}
 	return endpoints

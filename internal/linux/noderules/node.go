@@ -30,6 +30,8 @@ type Node struct {
 	Agents []netip.AddrPort
 	// NodeAddrs lists the addresses that the other nodes have in their own subnets.
 	NodeAddrs []netip.Addr
+	// OtherClients lists the addresses of the other nodes' WireGuard clients.
+	OtherClients []netip.Addr
 	// ClusterIPv6 is true if the cluster uses IPv6, even if this node does not.
 	ClusterIPv6 bool
 	// TunnelTo lists the subnets that may be reached only through the tunnel.
@@ -68,6 +70,7 @@ type Host struct {
 	Tunnel string // The name of the WireGuard interface, if the node has one.
 
 	AgentPorts []netip.AddrPort // The addresses at which this node's agent listens.
+	Metrics    netip.AddrPort   // The address at which the agent serves metrics, if containers may read them.
 	ProbePort  uint16           // The TCP port to which other nodes send liveness probes.
 	Masquerade bool
 

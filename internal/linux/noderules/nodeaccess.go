@@ -10,13 +10,15 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// The tunnel reaches another node behind its NAT and its provider's firewall. Docker, podman and libvirt masquerade
-// their guests, so that node would take each of them for this host, and give it every published port. Only this node
-// can tell them apart. This file keeps them from the other nodes' own addresses.
+// The tunnel reaches another node behind its NAT and its provider's firewall, and so leads to all ports of that host.
+// This file keeps containers and other guests from the other nodes' own addresses, except for their metrics.
+//
+// Only the sender's node can tell a masqueraded container from its host, and only the receiver knows where it serves
+// metrics. So the sender tags a container's TCP requests with containerDSCP, and the receiver decides on them.
 
 const (
-	tunnelledHostSet = "tunnelled-hosts"
-	foreignLinkSet   = "foreign-links" // Node.ForeignLinks.
+	otherHostSet   = "other-hosts"
+	foreignLinkSet = "foreign-links" // Node.ForeignLinks.
 )
 
 // ForeignLink is an interface that another program, such as Docker, has given to a container in a Stellar network. It
@@ -35,28 +37,59 @@ func (b *builder) fromForeignLink() rules.Expr {
 	return slices.Concat(rules.FromEthernet(), rules.In(foreignLinkSet, rules.InName, etherSource))
 }
 
-// protectTunnelledHosts returns a rule that admits only the members of Stellar's networks to the own addresses of the
-// nodes behind the tunnel. Forwarded ports stay open to every client. IPv6 needs no such rule, because dropPlainIPv6
-// blocks all outside sources.
-func (b *builder) protectTunnelledHosts() []rules.Rule {
-	hosts := b.tunnelledHosts()
-	if b.Tunnel == "" || len(hosts) == 0 {
+// protectOtherHosts returns a rule that checks the packets to the other nodes' own addresses. On a plain path, a
+// container whose way out is Stellar's interface reaches them, as it reaches any machine of the LAN.
+func (b *builder) protectOtherHosts() []rules.Rule {
+	hosts := b.otherHosts()
+	if len(hosts) == 0 {
 		return nil
 	}
-	toHost := slices.Concat(rules.In(b.ip.addressSet(tunnelledHostSet, hosts), rules.Destination), out(b.Tunnel))
-	return oneRule("check packets to other nodes' own addresses", toHost, b.ip.jumpIPv4("to-nodes",
-		rule("pass packets from this node's containers", fromContainers(), rules.Return()),
-		rule("pass packets from managed bridges", b.fromManagedBridge(), rules.Return()),
-		rule("pass packets from peers and WireGuard clients", in(b.Tunnel), rules.Return()),
+	metricsOnly := rules.Goto(b.metricsOnlyChain())
+	list := []rules.Rule{
 		rule("pass replies", reply(), rules.Return()),
 		rule("pass translated connections", translated(), rules.Return()),
-		rule("pass packets from the foreign interfaces of this node's containers", b.fromForeignLink(), rules.Return()),
-		rule("drop requests from outside Stellar's networks", deny())))
+		rule("limit secondary endpoints to the metrics", b.fromSecondary(), metricsOnly),
+		rule("limit the foreign interfaces of this node's containers to the metrics", rules.Only(rules.IPv4), b.fromForeignLink(), metricsOnly),
+	}
+	if b.Tunnel != "" {
+		list = append(list,
+			rule("pass packets on a plain path", notOut(b.Tunnel), rules.Return()),
+			rule("pass packets from peers and WireGuard clients", in(b.Tunnel), rules.Return()),
+			rule("limit this node's containers to the metrics", fromContainers(), metricsOnly),
+			rule("limit managed bridges to the metrics", rules.Only(rules.IPv4), b.fromManagedBridge(), metricsOnly),
+			rule("drop requests from outside Stellar's networks", deny()))
+	}
+	return oneRule("check packets to other nodes' own addresses", rules.In(b.ip.addressSet(otherHostSet, hosts), rules.Destination), rules.Jump(b.ip.chain("to-nodes", list...)))
 }
 
-// tunnelledHosts returns the addresses at which the other nodes' hosts receive packets from the tunnel. Besides
+// metricsOnlyChain declares a chain that tags the packets which may be for a node's metrics, and drops all others. A
+// host that cannot tag packets drops them all.
+func (b *builder) metricsOnlyChain() string {
+	var list []rules.Rule
+	if !b.RewriteRefused {
+		list = oneRule("tag TCP, so that the node drops it unless it is for the metrics", rules.IsTCP(), rules.In(b.nodeAddrs(), rules.Destination), rules.SetDSCP(containerDSCP), rules.Return())
+	}
+	return b.ip.chain("metrics-only", append(list, rule("drop other requests to a node", deny()))...)
+}
+
+// dropTaggedRequests is the receiver's part of protectOtherHosts. It precedes destination NAT, and so covers published
+// and forwarded ports too.
+func (b *builder) dropTaggedRequests() []rules.Rule {
+	chain := b.ip.chain("tagged", append(b.passMetrics(), rule("drop the requests of other nodes' containers", deny()))...)
+	return oneRule("check tagged packets to this node's own address", toAddr(b.ownAddr()), rules.HasDSCP(containerDSCP), rules.Jump(chain))
+}
+
+// ownAddr returns the address that this node has in the NodeAddrs of the other nodes.
+func (h Host) ownAddr() netip.Addr {
+	if h.routed() {
+		return h.Subnet.Addr()
+	}
+	return h.Gateway
+}
+
+// otherHosts returns the addresses in the cluster at which the other nodes' hosts receive packets. Besides
 // Node.NodeAddrs, these are the first and the last address of each subnet, which may be broadcast addresses.
-func (b *builder) tunnelledHosts() []netip.Addr {
+func (b *builder) otherHosts() []netip.Addr {
 	hosts := slices.Clone(b.NodeAddrs)
 	var subnets []netip.Prefix
 	for _, addr := range b.NodeAddrs {

@@ -63,10 +63,14 @@ func (b *builder) acceptInsideNetworks() (list []rules.Rule) {
 			rule(shortcutPrefix+"accept packets received "+m.comment, m.comparison, received, m.search, rules.Accept()))
 	}
 	list = append(list, b.acceptOnBridges()...)
-	// Unlike named networks, the default network contains addresses of other nodes' agents. So outgoing packets must
-	// still pass the chain that protects those agents.
+	// Unlike named networks, the default network contains the addresses of other nodes and of WireGuard clients. So
+	// outgoing packets must still pass the checks that protect those.
+	sentInDefault := b.ip.chain("sent-in-default", slices.Concat(
+		oneRule("accept packets to containers", toContainers(), rules.Accept()),
+		b.limitDestinations(),
+		oneRule("keep containers from other nodes' agents", rules.Goto(b.otherAgentsChain())))...)
 	return append(list,
-		rule(shortcutPrefix+"check only the agents' ports for packets sent inside the default network", inside(b.defaultOnlyPrefix()), sent, rules.Goto(b.otherAgentsChain())),
+		rule(shortcutPrefix+"check only the destination of packets sent inside the default network", inside(b.defaultOnlyPrefix()), sent, rules.Goto(sentInDefault)),
 		rule(shortcutPrefix+"accept packets received inside the default network", inside(b.defaultOnlyPrefix()), received, rules.Accept()))
 }
 

@@ -15,7 +15,8 @@ import (
 
 // mixedLinks has every kind of interface, and every kind of address in the three networks of mixedHost.
 var mixedLinks = []link{
-	{"stellar0", true, []string{"10.208.0.2"}},
+	{"stellar0", true, []string{"10.208.0.2", "10.208.0.3"}},
+	{"veth-connected", true, []string{"10.223.0.3"}},
 	{"veth-first", true, []string{"10.223.0.2"}},
 	{"veth-second", true, []string{"10.223.64.1"}},
 	{"br-st0123456789", false, []string{"10.223.0.129", "10.223.0.1"}}, // Docker's address and the lease of one container.
@@ -26,6 +27,7 @@ var mixedLinks = []link{
 	{"stellar-wg", false, []string{"10.208.8.2", "10.223.2.1", "10.208.0.200"}}, // A peer's containers, and a WireGuard client.
 	{"eth0", false, []string{
 		"10.208.4.1", "10.208.4.2", "10.223.1.1", "10.223.65.1", // A peer on the LAN, and its containers.
+		"10.208.4.200",             // A WireGuard client of that peer.
 		"10.208.8.3", "10.223.2.2", // The routes into the tunnel are gone for these containers.
 		"10.208.12.2", "10.223.3.1", // No member has these addresses.
 		"192.168.1.7", "203.0.113.7", // The default network allows only the first of these sources.
@@ -39,12 +41,20 @@ func mixedHost() Node {
 	n.Networks.Named[1].Internal = true
 	n.Networks.Grants = []Grant{{From: n.Range, To: n.Networks.Named[1].Prefix, Protocol: unix.IPPROTO_TCP, Port: 80}}
 	n.Endpoints = map[string]Endpoint{"veth-first": endpoint("10.223.0.2", true), "veth-second": endpoint("10.223.64.1", true)}
+	n.Endpoints["veth-beside"], n.Endpoints["veth-connected"] = secondary("10.208.0.3", false), secondary("10.223.0.3", true)
+	n.OtherClients = []netip.Addr{addr("10.208.4.200")}
 	n.Docker.Bridges = append(n.Docker.Bridges, DockerBridge{Name: "br-stsecond", Pool: prefix("10.223.64.128/25"), Prefixes: prefixes("10.223.64.0/18")})
 	n.Agents = append(n.Agents, netip.MustParseAddrPort("10.208.4.1:9640"))
 	tunnelled := prefixes("10.208.8.0/22", "10.223.2.0/24")
 	n.TunnelTo, n.TunnelFrom = tunnelled, tunnelled
 	n.Ingress.Members, n.Ingress.Remote = slices.Concat(n.Ingress.Members, tunnelled), slices.Concat(n.Ingress.Remote, tunnelled)
 	return n
+}
+
+func secondary(address string, routed bool) Endpoint {
+	e := endpoint(address, routed)
+	e.Secondary = true
+	return e
 }
 
 // addNetworks adds named networks in which the node has subnets.

@@ -45,6 +45,8 @@ type Endpoint struct {
 	MAC    net.HardwareAddr
 	Addr   netip.Addr
 	Routed bool // The interface is not a port of the bridge.
+	// Secondary is true if the container's way out is another program's interface; see secondary.go.
+	Secondary bool
 }
 
 func (e Endpoint) key(ifname string) string {

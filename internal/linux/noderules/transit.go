@@ -100,17 +100,3 @@ func (b *builder) passTunnelTraffic() []rules.Rule {
 func (b *builder) passRelayed() rules.Rule {
 	return rule("pass packets that are relayed between peers", in(b.Tunnel), out(b.Tunnel), rules.Return())
 }
-
-// confineClients keeps WireGuard clients from destinations outside the cluster, such as the host's LAN.
-func (b *builder) confineClients() []rules.Rule {
-	if b.Tunnel == "" {
-		return nil
-	}
-	list := b.passForwardedPorts()
-	if outside := b.outsideRange(); len(outside) > 0 {
-		set := b.ip.rangeSet(outsideSet, spansOf(outside...))
-		list = append(list, rule("pass packets to networks outside the range", rules.In(set, rules.Destination), rules.Return()))
-	}
-	chain := b.ip.chain(layout.Clients, append(list, rule("drop WireGuard clients' packets to destinations outside the cluster", deny()))...)
-	return oneRule("check WireGuard clients' packets that leave the cluster's range", rules.Source.Within(b.Subnet), rules.Destination.Outside(b.Range), in(b.Tunnel), rules.Jump(chain))
-}

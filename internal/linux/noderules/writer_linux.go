@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"sync"
 
 	"stellar.io/stellar/internal/linux/noderules/layout"
@@ -147,6 +148,11 @@ func (w *Writer) Admit(ifname string, e Endpoint) error {
 		next.Endpoints[ifname] = e
 		return w.write(next)
 	}
+	if e.Secondary { // The endpoint must be confined before it can send.
+		if err := w.section.Change(secondarySet, nil, map[string]string{e.secondaryKey(): ""}); err != nil {
+			return err
+		}
+	}
 	w.node.Endpoints[ifname] = e // After an error, the section retries the change at its next repair.
 	return w.section.Change(w.node.endpointSetFor(e.Routed), nil, map[string]string{e.key(ifname): ""})
 }
@@ -158,11 +164,14 @@ func (w *Writer) Revoke(ifnames ...string) error {
 	if w.node == nil {
 		return nil
 	}
-	bySet := map[string][]string{}
+	bySet, secondary := map[string][]string{}, map[string]bool{}
 	for _, ifname := range ifnames {
 		if e, admitted := w.node.Endpoints[ifname]; admitted {
 			set := w.node.endpointSetFor(e.Routed)
 			bySet[set] = append(bySet[set], e.key(ifname))
+			if e.Secondary {
+				secondary[e.secondaryKey()] = true
+			}
 			delete(w.node.Endpoints, ifname)
 		}
 	}
@@ -172,7 +181,15 @@ func (w *Writer) Revoke(ifnames ...string) error {
 			errs = append(errs, fmt.Errorf("remove %d endpoints from the anti-spoofing rules: %w", len(keys), err))
 		}
 	}
-	return errors.Join(errs...)
+	if len(secondary) == 0 || len(errs) > 0 {
+		return errors.Join(errs...)
+	}
+	for _, e := range w.node.Endpoints {
+		if e.Secondary { // A restarted container may already have a new interface with the same address.
+			delete(secondary, e.secondaryKey())
+		}
+	}
+	return w.section.Change(secondarySet, slices.Collect(maps.Keys(secondary)), nil)
 }
 
 // DiscoveryPins returns the pins that are in force. The caller must not modify them.

@@ -9,7 +9,8 @@
 //
 // The container's node labels such connections, and routes their replies back to the listener by a packet mark. Clients
 // outside the cluster keep their addresses. Clients inside it get the listener's transit address, so that no
-// client can impersonate a container or a node.
+// client can impersonate a container or a node. A container without its own way to the target gets the listener's public
+// address instead, because many programs trust private addresses.
 package portforward
 
 import (
@@ -26,6 +27,8 @@ type Spec struct {
 	Targets   []Target   `json:"targets,omitempty"`
 	// Members lists the addresses of the other nodes' network interfaces.
 	Members []netip.Addr `json:"members,omitempty"`
+	// Public is this node's public address, if the node is a listener and knows that address.
+	Public netip.Addr `json:"public,omitzero"`
 	// GuardTunnel forces the firewall to filter tunnel packets whose source is outside the cluster. It is set when no
 	// entry in Targets needs such packets, but WireGuard may still accept them.
 	GuardTunnel bool `json:"guardTunnel,omitempty"`
@@ -56,6 +59,17 @@ type Listener struct {
 	// Restricted is true if the port has an allow-list. Of the sources outside the cluster, it then admits only Clients.
 	Restricted bool           `json:"restricted,omitempty"`
 	Clients    []netip.Prefix `json:"clients,omitempty"`
+	// Containers is nil if the port treats containers as it treats the host's programs and its guests, as a port for
+	// private clients does.
+	Containers *Containers `json:"containers,omitempty"`
+}
+
+// Containers says how a public port treats the containers that call it.
+type Containers struct {
+	// Insiders lists the containers that reach the port's target anyway. The allow-list does not apply to them.
+	Insiders []netip.Prefix `json:"insiders,omitempty"`
+	// AdmitsVisitors is true if all other containers may connect, with Spec.Public as their address.
+	AdmitsVisitors bool `json:"admitsVisitors,omitempty"`
 }
 
 // Target is a range of transit ports through which another node reaches a local container.
@@ -137,6 +151,21 @@ func (s Spec) TunnelListener() netip.Addr {
 		return s.Targets[i].From[0]
 	}
 	return netip.Addr{}
+}
+
+// ListenerSources returns the addresses outside the cluster that TunnelListener uses as its own. They may lie in this
+// host's LAN, if both machines have one provider.
+func (s Spec) ListenerSources() (sources []netip.Prefix) {
+	listener := s.TunnelListener()
+	for _, t := range s.Targets {
+		if t.From[0] != listener {
+			continue
+		}
+		for _, a := range t.From[1:] {
+			sources = append(sources, netip.PrefixFrom(a, a.BitLen()))
+		}
+	}
+	return sources
 }
 
 // hop returns the next hop towards a target's listener. ok is false if the link or a required MAC address is unknown,

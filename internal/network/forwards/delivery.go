@@ -18,8 +18,11 @@ var errNotAttached = errors.New("the agent knows no interface of the container")
 
 // Endpoint is an attached interface of one of this node's containers.
 type Endpoint struct {
-	Lease      netip.Addr
-	HostIfname string
+	Lease   netip.Addr
+	Network string
+	// ConnectedAddress is the container's address in the Docker network that is connected to Network, if there is one.
+	ConnectedAddress netip.Addr
+	HostIfname       string
 	// DockerAddress and DockerBridge are set if Docker has created the interface.
 	DockerAddress netip.Addr
 	DockerBridge  string

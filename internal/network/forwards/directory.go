@@ -28,12 +28,14 @@ import (
 type Directory struct {
 	// Ports lists the oldest port first. A port with a legacy pin has the pin that this node has derived; see legacy.go.
 	// PinVoid is also set if this node has removed the pin's external service.
-	Ports    []ipam.PortForward `json:"ports,omitempty"`
-	Stored   []Stored           `json:"stored,omitempty"` // one entry for each port, in the order of Ports
-	Machines []Machine          `json:"machines,omitempty"`
-	Policy   routes.Policy      `json:"policy"`
-	Internal []string           `json:"internal,omitempty"` // the names of the internal networks
-	Splits   project.Splits     `json:"splits,omitempty"`
+	Ports    []ipam.PortForward        `json:"ports,omitempty"`
+	Stored   []Stored                  `json:"stored,omitempty"` // one entry for each port, in the order of Ports
+	Machines []Machine                 `json:"machines,omitempty"`
+	Policy   routes.Policy             `json:"policy"`
+	Internal []string                  `json:"internal,omitempty"` // the names of the internal networks
+	Networks map[string][]netip.Prefix `json:"networks,omitempty"` // the addresses of each network
+	Grants   []ipam.Grant              `json:"grants,omitempty"`
+	Splits   project.Splits            `json:"splits,omitempty"`
 	// Hosts contains one entry for each address of each target container, sorted by address.
 	Hosts []zone.Host `json:"hosts,omitempty"`
 }
@@ -77,6 +79,7 @@ func DirectoryOf(v replica.View) Directory {
 		d.Machines = append(d.Machines, m)
 	}
 	c, _ := v.Cluster()
+	d.Networks, d.Grants = addressesOf(c.Networks), slices.Collect(v.Grants())
 	for _, n := range c.Networks {
 		if v.Access(n.Name).Internal {
 			d.Internal = append(d.Internal, n.Name)

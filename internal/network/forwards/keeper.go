@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/dns/zone"
@@ -219,7 +220,7 @@ func (k *Keeper) reconcile(ctx context.Context, src Sources) (settled bool) {
 	deliveries := newDeliveries(src, last.Spec)
 	if src.Own.Observed() {
 		next, complete = k.observe(src, last)
-		planner := Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Last: last.Spec}
+		planner := Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Delivery: deliveries.to, Endpoints: deliveries.endpoints, Last: last.Spec}
 		next.Spec, all = planner.Plan()
 		updates = planner.pinUpdates(all)
 	} else if exit.Equal(last.Spec.Exit) { // The ports must wait for containerd, but the exits must not.
@@ -316,5 +317,5 @@ func Outside(state netsetup.PortForwardState) (listener netip.Addr, sources []ne
 	case listener.IsValid():
 		sources = state.Host.OutsideSources()
 	}
-	return listener, sources
+	return listener, noderules.Outermost(append(sources, state.Spec.ListenerSources()...))
 }

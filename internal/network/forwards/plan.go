@@ -46,6 +46,8 @@ type Planner struct {
 	// parameter lists the container's Stellar addresses. The result's Addr is zero if no usable address is known. If
 	// Delivery is nil, packets go to leases[0].
 	Delivery func(leases []netip.Addr, protocol uint8) portforward.Delivery
+	// Endpoints returns this node's attached endpoints. It may be nil.
+	Endpoints func() []Endpoint
 	// Last is the currently applied Spec. The Planner uses it to break ties: among equally good containers, a port
 	// keeps its current destination.
 	Last portforward.Spec
@@ -58,7 +60,7 @@ func (p Planner) Plan() (spec portforward.Spec, all []Route) {
 	for _, f := range p.Ports {
 		if f.Node == self.Name {
 			l, r := p.planListener(f)
-			spec.Listeners, all = append(spec.Listeners, l), append(all, r)
+			spec.Listeners, spec.Public, all = append(spec.Listeners, l), self.InternetAddress(), append(all, r)
 		} else if r, ok := p.planTarget(f, p.ByName(f.Node)); ok {
 			all = append(all, r)
 			if r.Target.Addr.IsValid() {
@@ -283,7 +285,7 @@ func (p Planner) planListener(f ipam.PortForward) (l portforward.Listener, r Rou
 		l.Restricted, l.Clients = true, f.AllowFrom.Prefixes()
 	}
 	all := p.candidates(f, func(Container) bool { return true })
-	l.Destination = destination(Range(f), all)
+	l.Destination, l.Containers = destination(Range(f), all), p.planContainers(f)
 	if len(all) == 0 {
 		return l, Route{PortForward: f, Problem: explainClosed(f)}
 	}
@@ -320,6 +322,9 @@ func (p Planner) planTarget(f ipam.PortForward, listener Machine) (r Route, ok b
 	}
 	if source := r.ProbeSource(listener); source.IsValid() {
 		r.Target.From = append(r.Target.From, source)
+	}
+	if public := listener.InternetAddress(); public.IsValid() && isPublic(f) && !slices.Contains(r.Target.From, public) {
+		r.Target.From = append(r.Target.From, public)
 	}
 	return r, true
 }

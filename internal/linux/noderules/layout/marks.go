@@ -34,6 +34,7 @@ const (
 
 // These are the conntrack labels on a host. Stellar uses the highest labels, because other programs start at 0.
 const (
+	VisitorLabel          = 71                    // A container calls a forwarded port with the listener's public address.
 	ExitClientLabel       = 72                    // An exit node forwards the connection to the internet.
 	ExitLabel             = 73                    // This node sends the connection to its exit node.
 	DNSLabel              = 75                    // Destination NAT has sent the query to the DNS server's port.
