@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -86,6 +87,9 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint)
 			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, publishedNames(e), e.Service, e.Ready
 			out[i].Position, out[i].ProbePath = e.Position, e.ReadyPath
 			out[i].Health = p.healthOf(e, paused[e.Key])
+			if e.Secondary { // The node's own address leads through the other interface too.
+				out[i].HostAddr = cmp.Or(e.HostAddress, p.Address().Addr())
+			}
 			for _, a := range e.Resolvers {
 				out[i].Resolvers += a.String() + ","
 			}

@@ -87,6 +87,10 @@ func (a *Announcer) withView(h zone.Host, e Endpoint, all []Endpoint, search map
 	if e.Known {
 		h.Links, h.Resolvers = parseLinks(e.Links), parseResolvers(e, all)
 	}
+	h.HostAddr = e.HostAddr
+	if saved := a.saved[e.Addr]; !e.Known && saved.Owner == h.Owner {
+		h.HostAddr = saved.HostAddr
+	}
 	domains, read := search[e.Addr]
 	for _, sibling := range slices.Backward(all) { // The search domains are recorded under the container's first address.
 		if d, ok := search[sibling.Addr]; ok {

@@ -51,8 +51,9 @@ type Endpoint struct {
 	Health dockerstate.Health
 	// Position orders the endpoints of one container: 0 for its first network.
 	Position  int
-	Links     string // NAME:ALIAS, joined by commas
-	Resolvers string // addresses, joined by commas
+	Links     string     // NAME:ALIAS, joined by commas
+	Resolvers string     // addresses, joined by commas
+	HostAddr  netip.Addr // see zone.Host.HostAddr
 }
 
 // AnnouncerConfig configures an Announcer.

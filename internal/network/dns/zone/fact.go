@@ -77,6 +77,8 @@ type Host struct {
 	// FallbackNames are the names, in lower case, of the second name server in its resolv.conf, which
 	// also answers its outside names; none: it has no such server.
 	FallbackNames []string `json:"fallbackNames,omitempty"`
+	// HostAddr is the address at which it reaches its host, if its way out is not Stellar's interface.
+	HostAddr netip.Addr `json:"hostAddr,omitzero"`
 }
 
 // Machine is a node of the cluster.

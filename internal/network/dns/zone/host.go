@@ -2,6 +2,7 @@ package zone
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"unicode"
@@ -12,6 +13,7 @@ import (
 // Shareable returns a copy of h for other nodes, without the fields that only the container's own node uses.
 func (h Host) Shareable() Host {
 	h.Search, h.Networks, h.Links, h.Resolvers, h.FallbackNames = nil, nil, nil, nil, nil
+	h.HostAddr = netip.Addr{}
 	return h
 }
 
@@ -49,5 +51,5 @@ func (h Host) Equal(o Host) bool {
 	}
 	sameSearch := slices.Equal(h.Search, o.Search) && slices.Equal(h.Networks, o.Networks) && maps.Equal(h.Links, o.Links)
 	sameResolvers := slices.Equal(h.Resolvers, o.Resolvers) && slices.Equal(h.FallbackNames, o.FallbackNames)
-	return sameSearch && sameResolvers
+	return sameSearch && sameResolvers && h.HostAddr == o.HostAddr
 }

@@ -45,6 +45,7 @@ type localHost struct {
 	search, networks, fallbackNames []string
 	links                           map[string]string
 	resolvers                       []netip.Addr
+	hostAddr                        netip.Addr
 }
 
 // set stores h, whose address is IPv4.
@@ -60,8 +61,8 @@ func (t hostTable) set(h Host) {
 			p.names[i] = id[:len(name)]
 		}
 	}
-	if len(h.Search)+len(h.Networks)+len(h.FallbackNames)+len(h.Links)+len(h.Resolvers) > 0 {
-		p.local = &localHost{h.Search, h.Networks, h.FallbackNames, h.Links, h.Resolvers}
+	if len(h.Search)+len(h.Networks)+len(h.FallbackNames)+len(h.Links)+len(h.Resolvers) > 0 || h.HostAddr.IsValid() {
+		p.local = &localHost{h.Search, h.Networks, h.FallbackNames, h.Links, h.Resolvers, h.HostAddr}
 	}
 	t[h.Addr.As4()] = p
 }
@@ -88,6 +89,7 @@ func (t hostTable) get(a netip.Addr) (h Host) {
 	h.Secondary, h.Services, h.Aliases = sublist(p.names, 1, services), sublist(p.names, services, aliases), sublist(p.names, aliases, len(p.names))
 	if l := p.local; l != nil {
 		h.Search, h.Networks, h.FallbackNames, h.Links, h.Resolvers = l.search, l.networks, l.fallbackNames, l.links, l.resolvers
+		h.HostAddr = l.hostAddr
 	}
 	return h
 }

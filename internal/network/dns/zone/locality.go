@@ -90,11 +90,12 @@ func (z *Zone) nodeNameOf(a netip.Addr) (string, bool) {
 	return "", false
 }
 
-// ownHostAddr returns the address at which a client reaches this node. For a container that is the gateway, which is
-// reachable even if the container's default route uses another network.
+// ownHostAddr returns the address at which a client reaches this node. For a container that is the gateway of its way out.
 func (z *Zone) ownHostAddr(client netip.Addr, own Network) netip.Addr {
 	s := z.local.settings
-	switch {
+	switch beside := z.hosts.get(client).HostAddr; {
+	case beside.IsValid():
+		return beside
 	case z.isLaptop(client) && z.local.node.Overlay.IsValid():
 		return z.local.node.Overlay
 	case own.Name != ipam.DefaultNetwork && s.NamedGateway.IsValid():

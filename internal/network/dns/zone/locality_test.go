@@ -119,6 +119,10 @@ func TestOwnHostName(t *testing.T) {
 	want(fromLaptop, ownHostName, dns.TypeA, "172.16.12.0")
 	want(fromContainer, "up.", dns.TypeA, "172.16.0.1 "+ownHostName)
 
+	const besideDocker = "172.20.0.3"
+	z.Apply(Update{Hosts: []Host{{Addr: addr(besideDocker), Network: "staging", Name: "guest", HostAddr: addr("172.30.0.1")}}})
+	want(besideDocker, ownHostName, dns.TypeA, "172.30.0.1")
+
 	z.Apply(Update{Current: new(false)})
 	want(fromContainer, ownHostName, dns.TypeA, "172.16.0.1")
 	z.Apply(Update{Records: []Record{{Name: ownHostName, Addr: addr("192.0.2.7")}}})
