@@ -114,14 +114,14 @@ func (h *dockerHosts) reachesBoundServers(name string) {
 // checkFindsContainerFilters expects findings about the container vpn and about a lost table, and applies their fixes.
 func (h *dockerHosts) checkFindsContainerFilters() {
 	home := h.home
-	home.inNamespaceOf("web", "nft delete table ip stellar-link-stellar0")
+	home.inNamespaceOf("web", "nft delete table ip stellar-link-ethstellar0")
 	out := home.checkOutput()
 	if !strings.Contains(out, "docker restart vpn") {
 		h.t.Errorf("check does not report the firewall of vpn:\n%s", out)
 	}
 	// The agent restores the table whenever it inspects the container, which may have happened already.
-	restored := strings.Contains(home.inNamespaceOf("web", "nft list tables"), "stellar-link-stellar0")
-	if !restored && !strings.Contains(out, "`ip stellar-link-stellar0` is missing") {
+	restored := strings.Contains(home.inNamespaceOf("web", "nft list tables"), "stellar-link-ethstellar0")
+	if !restored && !strings.Contains(out, "`ip stellar-link-ethstellar0` is missing") {
 		h.t.Errorf("check does not report the missing table:\n%s", out)
 	}
 	home.cli("endpoint", "repair", "web")
@@ -131,31 +131,6 @@ func (h *dockerHosts) checkFindsContainerFilters() {
 	home.prints("vpn", "test -e /tmp/ready && socat -u TCP4:app:80 -", "app 80")
 	home.awaitNoFindings()
 	h.server.awaitNoFindings()
-}
-
-func (b *dockerBed) stellarDocker(args ...string) {
-	b.t.Helper()
-	if r := b.outputAgreeing(b.command("/", binary, append([]string{"docker"}, args...)...)); r.code != 0 {
-		b.t.Fatalf("stellar docker %v: %v", args, r)
-	}
-}
-
-// prints waits until a script in a container prints a text that begins with want.
-func (b *dockerBed) prints(container, script, want string) {
-	b.t.Helper()
-	b.eventually(container+": "+script, func() error {
-		out, err := b.daemon.do("exec", container, "timeout", "5", "sh", "-c", script)
-		if !strings.HasPrefix(out, want) {
-			return fmt.Errorf("got %q, want %q: %w", out, want, err)
-		}
-		return nil
-	})
-}
-
-// inNamespaceOf runs a script with this machine's programs in a container's network namespace.
-func (b *dockerBed) inNamespaceOf(container, script string) string {
-	b.t.Helper()
-	return b.host.Run(b.t, "nsenter", "--net", "--target", b.docker("inspect", "-f", "{{.State.Pid}}", container), "sh", "-ec", script)
 }
 
 // namespaceState lists a container's addresses, routes, routing rules, nftables tables, and the DNS relay's sockets.

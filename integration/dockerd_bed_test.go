@@ -254,3 +254,28 @@ func (n *node) checkOutput() string {
 	out, _ := n.run("check", "-o", "json") // it fails if it has findings
 	return out
 }
+
+func (b *dockerBed) stellarDocker(args ...string) {
+	b.t.Helper()
+	if r := b.outputAgreeing(b.command("/", binary, append([]string{"docker"}, args...)...)); r.code != 0 {
+		b.t.Fatalf("stellar docker %v: %v", args, r)
+	}
+}
+
+// prints waits until a script in a container prints a text that begins with want.
+func (b *dockerBed) prints(container, script, want string) {
+	b.t.Helper()
+	b.eventually(container+": "+script, func() error {
+		out, err := b.daemon.do("exec", container, "timeout", "5", "sh", "-c", script)
+		if !strings.HasPrefix(out, want) {
+			return fmt.Errorf("got %q, want %q: %w", out, want, err)
+		}
+		return nil
+	})
+}
+
+// inNamespaceOf runs a script with this machine's programs in a container's network namespace.
+func (b *dockerBed) inNamespaceOf(container, script string) string {
+	b.t.Helper()
+	return b.host.Run(b.t, "nsenter", "--net", "--target", b.docker("inspect", "-f", "{{.State.Pid}}", container), "sh", "-ec", script)
+}

@@ -10,8 +10,9 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestNodeNamesAcrossSites: NODE.node leads to that node, from containers and from a laptop. Nodes
-// b and c are in two homes, and have the same private address.
+// TestNodeNamesAcrossSites: NODE.node leads to that node from a laptop, and from the node's own containers.
+// Other containers need the external service that `trace` prints. Nodes b and c are in two homes, and have the same
+// private address.
 func TestNodeNamesAcrossSites(t *testing.T) {
 	t.Parallel()
 	lan := testx.NewSites(t, 4, 1, 2, 3)
@@ -31,34 +32,22 @@ func TestNodeNamesAcrossSites(t *testing.T) {
 		n.background(n.host, probe, "serve", "0.0.0.0:"+port)
 		n.start("c" + n.name)
 	}
-	calls := func(from *node, id string, to *node) {
-		name, port := target(to)
-		from.eventually(id+" calls "+name, func() error {
-			_, err := from.exec(id, "timeout", "5", "probe", "call", name+":"+port)
+	calls := func(from *node, id, address string) {
+		from.eventually(id+" calls "+address, func() error {
+			_, err := from.exec(id, "timeout", "5", "probe", "call", address)
 			return err
 		})
 	}
-	for _, from := range nodes {
-		for _, to := range nodes {
-			calls(from, "c"+from.name, to)
-		}
-	}
-
-	// The name leads through the tunnel to the ports that the node publishes and forwards, too.
-	a.publisher("published", "8080:7000")
-	nodes[2].publisher("far", "8081:7000")
-	a.forward("2200", "far:7000")
-	for _, port := range []string{"8080", "2200"} {
-		nodes[1].eventually("cb calls port "+port+" of a", func() error {
-			_, err := nodes[1].exec("cb", "timeout", "5", "probe", "call", a.dnsName()+":"+port)
-			return err
-		})
-	}
-
 	a.cli("network", "create", "staging")
 	a.in("staging", "staged")
-	for _, to := range nodes {
-		calls(a, "staged", to)
+	for _, n := range nodes {
+		name, port := target(n)
+		calls(n, "c"+n.name, name+":"+port)
+	}
+	for id, to := range map[string]*node{"ca": nodes[1], "staged": nodes[2]} {
+		name, port := target(to)
+		to.runPrinted(a.awaitTrace(id, name+":"+port, "path-closed"))
+		calls(a, id, to.name+"-host:"+port)
 	}
 
 	l := newLaptop(t, lan.Hosts[3], a.cli("client", "add", "laptop", "--via", "a"))

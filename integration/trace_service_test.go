@@ -52,35 +52,6 @@ func TestTraceServices(t *testing.T) {
 	server.awaitTrace("proxy", "db:80", "", " there "+home.name+" ")
 }
 
-// awaitTrace repeats `stellar trace` until the outcome matches the code argument:
-//   - An empty code expects a successful trace.
-//   - Any other code expects a failure with that single cause.
-//
-// The trace's hops must contain all the given texts. The result is the suggested fix, without its "on node NAME: "
-// prefix.
-func (n *node) awaitTrace(from, to, code string, texts ...string) (fix string) {
-	n.t.Helper()
-	var got traced
-	n.eventually(fmt.Sprintf("trace %s %s has the cause %q", from, to, code), func() (err error) {
-		got, err = n.trace(from, to)
-		switch {
-		case code == "":
-			return err
-		case got.Cause == nil || got.Cause.Code != code || len(got.Further) > 0:
-			return fmt.Errorf("%w\n%s", err, got)
-		}
-		n.t.Log(err)
-		fix = strings.TrimPrefix(got.Cause.Mend, "on node "+got.Cause.Node+": ")
-		return nil
-	})
-	for _, text := range texts {
-		if !strings.Contains(got.String(), text) {
-			n.t.Errorf("trace %s %s lacks %q:\n%s", from, to, text, got)
-		}
-	}
-	return fix
-}
-
 func tracePorts(server, home *dockerBed) {
 	server.awaitTrace("proxy", "app:80", "", ":80 is open")
 	server.awaitTrace("db", "app:80", "", ":80 is open")

@@ -54,7 +54,7 @@ func (b *Backend) TestConnectivity(ctx context.Context, t api.ConnectivityTest, 
 		return api.Errorf(api.CodeDenied, "node %s may not send packets from other nodes' containers", b.id.Name).WithHint(hint.ServersOnly)
 	}
 	testers := b.testers(p)
-	c := campaign{test: t, send: send, report: api.ConnectivityReport{Time: time.Now(), Node: b.id.Name, AllPairs: len(testers) * (len(testers) - 1) / 2}}
+	c := campaign{test: t, cluster: p.Network.Prefix, send: send, report: api.ConnectivityReport{Time: time.Now(), Node: b.id.Name, AllPairs: len(testers) * (len(testers) - 1) / 2}}
 	chosen := pairs(len(testers), t.Sample, rand.Shuffle)
 	c.report.Pairs = len(chosen)
 	c.testers, c.pairs = involved(testers, chosen)
@@ -140,6 +140,7 @@ func involved(testers []tester, chosen [][2]int) ([]tester, [][2]int) {
 // campaign is one test of the cluster's paths: borrow, probe, give back, report.
 type campaign struct {
 	test    api.ConnectivityTest
+	cluster netip.Prefix // the cluster's range
 	testers []tester
 	pairs   [][2]int // of testers
 	send    func(api.ConnectivityMessage) error
@@ -161,7 +162,7 @@ func (c *campaign) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	planned := plan(b.loans, c.pairs, c.test)
+	planned := plan(b.loans, c.pairs, c.test, c.cluster)
 	if err := c.probe(ctx, planned); err != nil {
 		return err
 	}

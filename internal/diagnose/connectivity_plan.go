@@ -3,6 +3,7 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/api"
@@ -62,6 +63,7 @@ func everyOther(count, apart int) []int {
 
 // planned is the report to be, and which probes fill it.
 type planned struct {
+	cluster netip.Prefix // the cluster's range
 	results []api.ConnectivityResult
 	probes  map[string][]api.ConnectivityProbe // by node; the ids count from 0 over all
 	result  []int                              // the result that a probe fills; -1: see aside
@@ -71,8 +73,8 @@ type planned struct {
 
 // plan says what is to be tried: within each node, and between the nodes of each pair
 // in both directions. What cannot be tried is skipped, with the reason.
-func plan(nodes []api.ConnectivityLoan, pairs [][2]int, t api.ConnectivityTest) *planned {
-	p := &planned{probes: map[string][]api.ConnectivityProbe{}, aside: map[int]int{}, named: map[int]bool{}}
+func plan(nodes []api.ConnectivityLoan, pairs [][2]int, t api.ConnectivityTest, cluster netip.Prefix) *planned {
+	p := &planned{cluster: cluster, probes: map[string][]api.ConnectivityProbe{}, aside: map[int]int{}, named: map[int]bool{}}
 	for i := range nodes {
 		p.within(&nodes[i], t)
 	}
@@ -153,7 +155,9 @@ func (p *planned) dns(n *api.ConnectivityLoan, from end) {
 func (p *planned) between(a, b *api.ConnectivityLoan) {
 	p.add(api.TestContainers, endpoint(a, 0), endpoint(b, 0))
 	p.add(api.TestHostToContainer, host(a), endpoint(b, 0))
-	p.add(api.TestContainerToHost, endpoint(a, 0), host(b))
+	if !p.cluster.Contains(b.Node.Address) { // The tunnel does not lead a container to a node's address in the cluster.
+		p.add(api.TestContainerToHost, endpoint(a, 0), host(b))
+	}
 	p.add(api.TestPathMTU, endpoint(a, 0), endpoint(b, 0))
 }
 

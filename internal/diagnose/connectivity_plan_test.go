@@ -92,7 +92,7 @@ func TestPlan(t *testing.T) {
 	b.Node.Error = "cannot create a temporary endpoint: drained"
 	b.Node.Endpoints[0].MTU = 1400
 	c := api.ConnectivityLoan{Node: api.ConnectivityNode{Node: "c", Error: "cannot be reached"}}
-	got := plan([]api.ConnectivityLoan{a, b, c}, [][2]int{{0, 1}, {1, 2}}, api.ConnectivityTest{})
+	got := plan([]api.ConnectivityLoan{a, b, c}, [][2]int{{0, 1}, {1, 2}}, api.ConnectivityTest{}, netip.Prefix{})
 	want := `a→a containers default/a1 (172.16.1.2) → default/a2 (172.16.1.3) [a: default/a1 → 172.16.1.3, 0]
 a→a containers default/a2 (172.16.1.3) → default/a1 (172.16.1.2) [a: default/a2 → 172.16.1.2, 0]
 a→a host-to-container host (192.0.2.1) → default/a1 (172.16.1.2) [a:  → 172.16.1.2, 0]
@@ -169,7 +169,7 @@ func TestPlanWayOut(t *testing.T) {
 		{"nobody, named", named, "no answer", "no answer", api.TestFail, "its host gets no answer either"},
 	} {
 		for _, hostFirst := range []bool{true, false} {
-			p := plan([]api.ConnectivityLoan{lent("a", 1, 2)}, nil, tt.test)
+			p := plan([]api.ConnectivityLoan{lent("a", 1, 2)}, nil, tt.test, netip.Prefix{})
 			last := len(p.result) - 1
 			answers := []api.ConnectivityProbed{{ID: last - 1, Problem: tt.container}, {ID: last, Problem: tt.host}}
 			if hostFirst {

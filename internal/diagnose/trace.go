@@ -191,7 +191,8 @@ func (w *tracing) run(ctx context.Context, probe bool) (api.Trace, error) {
 	var silent *trace.Silence
 	if w.to.Kind != api.TraceOutside {
 		askThere.ArrivalMAC = here.NextHopMAC
-		if here.Masqueraded && w.to.Node != w.from.Node {
+		// The destination's node recognises a container in the tunnel, even behind its host's address.
+		if here.Masqueraded && w.to.Node != w.from.Node && !trace.ByTunnel(here) {
 			askThere.Remote = w.sourceHost()
 		}
 		side, err := w.ask(ctx, w.to, askThere)

@@ -47,12 +47,12 @@ func (p *parts) onDockerBridges(f *trace.Facts) {
 
 // leaveByDocker makes a trace follow the container's Docker interface if the packets leave that way.
 //
-// When a Docker network is connected to Stellar, its containers have both a Docker interface and a Stellar interface.
+// A container with a label or in a connected network may have both a Docker interface and a Stellar interface.
 // Packets to a host or to the outside take the default route, which leads to Docker's bridge. For such packets,
 // leaveByDocker stores Docker's address, bridge and interface in f and place.
-func leaveByDocker(f *trace.Facts, place *trace.Place) error {
+func (p *parts) leaveByDocker(f *trace.Facts, place *trace.Place) error {
 	leavesNetworks := !f.Answering && f.Remote.Kind != api.TraceContainer
-	if !f.ConnectedAddress.IsValid() || !leavesNetworks || place.NS < 0 {
+	if !f.Secondary || !leavesNetworks || p.routesThroughStellar(f) || place.NS < 0 {
 		return nil
 	}
 	f.Bound = false

@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service/portadmin"
+	"stellar.io/stellar/ipam"
 )
 
 // splitPort parses NAME:PORT or [IPV6]:PORT. It returns false for a plain name and for a plain IPv6 address.
@@ -63,8 +64,10 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from
 	}
 	_, d := p.Forwards.Routes()
 	query, seenAs := api.PortForwardQuery{Probe: true, Client: client}, ""
-	if stored, _ := portadmin.Find(d.Ports, node, port); stored.AllowFrom != "" && at.node != "" { // A missing port is reported below.
-		query.Client, seenAs = addressAtListener(d, at, node)
+	stored, _ := portadmin.Find(d.Ports, node, port) // A missing port is reported below.
+	isVisitor := at.isContainerOn(d.ByName(node).ID) && d.IsVisitor(stored, p.networksAtHost(at))
+	if !isVisitor && stored.AllowFrom != "" && at.node != "" {
+		query.Client, seenAs = addressAtListener(d, at, stored)
 	}
 	all, err := b.node.PortForwards(ctx, query)
 	if err != nil {
@@ -78,7 +81,11 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from
 			WithHint("`stellar port ls` lists the forwarded ports; for a published port, trace to its container")
 	}
 	f := all[i]
-	if problem := containerProblem(at, p.Networks.Internal(at.network), f); problem != nil {
+	problem := containerProblem(at, p.Networks.Internal(at.network), f)
+	if problem == nil && isVisitor {
+		problem = visitorProblem(at, d.ByName(node).InternetAddress(), f)
+	}
+	if problem != nil {
 		f.Problem = problem
 		return trace.Port(client, f), nil
 	}
@@ -91,10 +98,10 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from
 
 // addressAtListener returns the address under which the listening node sees a container or a node that dials the
 // listener's own address. If that address is not known, it returns a description instead.
-func addressAtListener(d forwards.Directory, from place, listener string) (client netip.Addr, description string) {
-	source := d.ByID(from.node)
+func addressAtListener(d forwards.Directory, from place, f ipam.PortForward) (client netip.Addr, description string) {
+	source, listener := d.ByID(from.node), f.Node
 	switch {
-	case source.Name == listener && from.mayBeConnected():
+	case source.Name == listener && f.Private && from.mayBeConnected():
 		return netip.Addr{}, "its address in Docker's network"
 	case source.Name == listener:
 		return from.address, ""
@@ -119,6 +126,44 @@ func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFi
 		return nil
 	}
 	return &problem
+}
+
+// visitorProblem explains why a port refuses a container that counts as a visitor from the listener's public address. It
+// returns nil if the port admits the container.
+func visitorProblem(from place, public netip.Addr, f api.PortForward) *api.CheckFinding {
+	problem := api.CheckFinding{Severity: api.SeverityError, Node: f.Node, Subject: from.name}
+	problem.Message = fmt.Sprintf("%s counts as a visitor from the public address of node %s, but ", from.shortName(), f.Node)
+	if !public.IsValid() {
+		problem.Code, problem.Mend = cause.PathClosed, fmt.Sprintf("stellar network allow %s %s", from.network, f.Network)
+		if f.Count == 1 {
+			problem.Mend += fmt.Sprintf(" --port %s/%d", f.Protocol, f.ContainerPort)
+		}
+		problem.Message += fmt.Sprintf("Stellar knows no such address; the fix gives all of network %s a grant to network %s", from.network, f.Network)
+		return &problem
+	}
+	unlisted := portadmin.UnlistedFinding(f, public)
+	if unlisted.Code == "" {
+		return nil
+	}
+	problem.Code, problem.Mend = unlisted.Code, unlisted.Mend
+	problem.Message += unlisted.Message + "; the fix admits all containers of that node"
+	return &problem
+}
+
+// isContainerOn reports whether the place is a container of the given node.
+func (p place) isContainerOn(node ipam.NodeID) bool {
+	return p.node == node && p.ref != (api.EndpointRef{})
+}
+
+// networksAtHost returns the networks by which a container's host recognises its calls. The host does not recognise a
+// labelled container that calls through another program's interface.
+func (p *parts) networksAtHost(container place) (names []string) {
+	for _, at := range container.alternatives() {
+		if e, _ := p.endpointAt(at.address); !e.Secondary || e.ConnectedNetwork != "" {
+			names = append(names, at.network)
+		}
+	}
+	return names
 }
 
 // mentionPort suggests another trace command if --allow-from blocks the source.

@@ -79,12 +79,13 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 			place.RemoteIfname, place.RemoteMAC = e.HostIfname, e.MAC
 		}
 	}
+	b.closePath(p, f, !f.SameNode && (ipv6 || f.Tunnel.Device != ""))
 	if ipv6 {
 		b.traceIPv6(ctx, p, prefix, f)
-	} else if err := leaveByDocker(f, &place); err != nil {
+	} else if err := p.leaveByDocker(f, &place); err != nil {
 		return api.TraceSide{}, err
 	}
-	if f.ConnectedAddress.IsValid() && s.Remote.Kind != api.TraceContainer {
+	if f.Secondary && s.Remote.Kind != api.TraceContainer {
 		f.DockerMajor = p.Docker.MajorVersion(ctx)
 	}
 	p.placeBehindNAT(f, b.id.ID)
@@ -214,7 +215,7 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
 	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason, RejectCode: e.RejectCode, Name: e.Name}
 	place.Ifname, place.HostIfname, place.MAC = e.Ifname, e.HostIfname, e.MAC
-	f.Bound, f.ConnectedAddress, f.NoDNSRoute = f.Answering, e.ConnectedAddress, e.NoDNSRoute
+	f.Bound, f.ConnectedAddress, f.NoDNSRoute, f.Secondary = f.Answering, e.ConnectedAddress, e.NoDNSRoute, e.Secondary
 	if all := p.siblingsOf(e); len(all) > 1 {
 		for _, o := range all {
 			f.Endpoint.Interfaces = append(f.Endpoint.Interfaces, o.Ifname)

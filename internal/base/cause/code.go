@@ -111,6 +111,7 @@ const (
 	NameShadowed       = "name-shadowed"
 	NameAnswer         = "name-answer"
 	NetworkApart       = "network-apart"
+	PathClosed         = "path-closed"
 	AllowFrom          = "allow-from"
 	OtherLAN           = "other-lan"
 	Macvlan            = "macvlan"

@@ -58,6 +58,7 @@ var Kinds = []Kind{
 	{Code: NetworkFull, Report: AsWarning},
 	{Code: NetworkName, Report: AsWarning},
 	{Code: NetworkApart},
+	{Code: PathClosed},
 	{Code: AllowFrom, Scope: SeveralNodes},
 	{Code: FDB},
 	{Code: Masquerade},

@@ -49,6 +49,10 @@ type Facts struct {
 	Wall     Wall
 	// Ingress is what the network of Local says of Remote, a source outside the cluster.
 	Ingress Wall
+	// Closed is set if this node refuses the connection, whatever the networks' settings are.
+	Closed Wall
+	// Secondary is true if Local is a container whose way out is not Stellar's interface.
+	Secondary bool
 
 	Network, Subnet netip.Prefix
 	Gateway         netip.Addr // of this node's containers

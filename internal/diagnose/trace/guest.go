@@ -112,7 +112,7 @@ func (p *path) guestRoute() {
 		v = unknown("no route to %s: %s lacks its address", f.Remote.Address, f.Guest.Link.Name)
 	case f.Lease.IsValid() && f.Answering && (r.Err != "" || r.Dev != f.Guest.Link.Name) && !f.inOwnSubnet(f.Remote.Address):
 		v = fine("it answers the gateway %s, to which the host translates %s", f.Gateway, f.Remote.Address)
-	case f.Wall.blocks() && !bySibling && r.Dev != f.Guest.Link.Name: // a later hop names the isolation
+	case (f.Wall.blocks() || f.Closed.blocks()) && !bySibling && r.Dev != f.Guest.Link.Name: // a later hop names the isolation
 		v = unknown("no route to %s by %s: it is outside the container's networks", f.Remote.Address, f.Guest.Link.Name)
 	case r.Err != "":
 		v = broken(cause.ContainerRoute, p.repair(), "the container has no route to %s: %s", f.Remote.Address, r.Err)
@@ -120,7 +120,7 @@ func (p *path) guestRoute() {
 		v = broken(cause.ContainerRoute, p.repair(), "the source rule for %s or its route is missing: packets to %s leave by %s, not by %s", f.Local.Address, f.Remote.Address, r.Dev, f.Guest.Link.Name)
 	case bySibling:
 		v = broken(cause.ContainerRoute, p.repair(), "the route to %s by %s is missing: the container sends by %s, which is in another network", f.Remote.Address, f.Guest.Link.Name, r.Dev)
-	case r.Dev != f.Guest.Link.Name && f.ConnectedAddress.IsValid() && f.Remote.Kind != api.TraceContainer:
+	case r.Dev != f.Guest.Link.Name && f.Secondary && f.Remote.Kind != api.TraceContainer:
 		v = unknown("packets to %s leave by %s, which does not lead to this host", f.Remote.Address, r.Dev)
 	case r.Dev != f.Guest.Link.Name:
 		v = broken(cause.ContainerRoute, p.inside(fmt.Sprintf("ip route get %s", f.Remote.Address)), "the container routes %s out of %s instead of %s: %s", f.Remote.Address, r.Dev, f.Guest.Link.Name, r)

@@ -50,13 +50,13 @@ func (l LAN) Side() api.TraceSide {
 	default:
 		return side
 	}
-	side.Leave = []api.TraceHop{broken(cause.OtherLAN, l.fix(), "%s", place).hop(l.Node, whatLAN, l.Address.String())}
+	side.Leave = []api.TraceHop{broken(cause.OtherLAN, l.Fix(), "%s", place).hop(l.Node, whatLAN, l.Address.String())}
 	return side
 }
 
-// fix returns the command that lets the source reach the address by a name. It reuses an external service that leads
+// Fix returns the command that lets the source reach the address by a name. It reuses an external service that leads
 // to the same device in the source's network.
-func (l LAN) fix() string {
+func (l LAN) Fix() string {
 	wanted := external.Service{Network: l.Network}
 	if !l.Neighbour.IsOwn {
 		wanted.Device = l.Address
@@ -90,9 +90,9 @@ var notInName = regexp.MustCompile(`[^a-z0-9-]`)
 func (l LAN) freeName() string {
 	const maxPrefix = 40
 	prefix := notInName.ReplaceAllString(strings.ToLower(l.Node), "-")
-	suffix := fmt.Sprint(l.Address.As4()[3])
-	if l.Neighbour.IsOwn {
-		suffix = "host"
+	suffix := "host"
+	if !l.Neighbour.IsOwn {
+		suffix = fmt.Sprint(l.Address.As4()[3])
 	}
 	base := prefix[:min(len(prefix), maxPrefix)] + "-" + suffix
 	name := base

@@ -68,7 +68,7 @@ func TestLANFix(t *testing.T) {
 		{"further program", LAN{Network: "proxy", Port: 81, Neighbour: lan.Neighbour{IsOwn: true}}, "`stellar service add home-host-2 host --network proxy --port 81`"},
 	} {
 		tt.in.Node, tt.in.Address, tt.in.Services = "Home", lanAddress, services
-		if got := tt.in.fix(); !strings.Contains(got, tt.want) {
+		if got := tt.in.Fix(); !strings.Contains(got, tt.want) {
 			t.Errorf("%s: got %q, want %q in it", tt.name, got, tt.want)
 		}
 	}

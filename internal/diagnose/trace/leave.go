@@ -29,6 +29,9 @@ func Leave(f *Facts) []api.TraceHop {
 			p.forwarding(f.door())
 		}
 		p.networkRule(whatWall, cause.NetworkApart, f.Wall)
+		if !f.Answering {
+			p.networkRule(whatWall, cause.PathClosed, f.Closed)
+		}
 	default:
 		p.hostFilter("output")
 	}
@@ -75,6 +78,9 @@ func Enter(f *Facts) []api.TraceHop {
 	if !f.SameNode && f.Exit == nil { // The exit's probe has tested the way back.
 		p.arrive()
 		p.networkRule(whatIngress, cause.AllowFrom, f.Ingress)
+		if f.Answering {
+			p.networkRule(whatIngress, cause.PathClosed, f.Closed)
+		}
 	}
 	if f.Local.Kind != api.TraceContainer {
 		p.hostFilter("input")

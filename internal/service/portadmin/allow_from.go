@@ -90,7 +90,7 @@ func (in inspection) allowListAdmits() cause.Finding {
 	if in.bypassesAllowList(client) {
 		return cause.Finding{}
 	}
-	return unlistedFinding(describe(in.route), client)
+	return UnlistedFinding(describe(in.route), client)
 }
 
 // bypassesAllowList reports whether a client is this host, or has an address of the cluster.
@@ -131,8 +131,8 @@ func withClient(list ipam.AllowFrom, client netip.Addr) ipam.AllowFrom {
 	return list + "," + ipam.AllowFrom(client.String())
 }
 
-// unlistedFinding returns a finding if f's allow-list does not name the client. The fix adds only that client.
-func unlistedFinding(f api.PortForward, client netip.Addr) cause.Finding {
+// UnlistedFinding returns a finding if f's allow-list does not name the client. The fix adds only that client.
+func UnlistedFinding(f api.PortForward, client netip.Addr) cause.Finding {
 	if f.AllowFrom.Contains(client) {
 		return cause.Finding{}
 	}

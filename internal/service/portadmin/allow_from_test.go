@@ -24,7 +24,7 @@ func TestUnlistedClient(t *testing.T) {
 		"none":                   add + "192.0.2.7",
 		"private,203.0.113.0/24": add + "private,203.0.113.0/24,192.0.2.7",
 	} {
-		got := unlistedFinding(restrictedPort(list), netip.MustParseAddr("192.0.2.7"))
+		got := UnlistedFinding(restrictedPort(list), netip.MustParseAddr("192.0.2.7"))
 		if got.Mend != want || want != "" && !strings.HasSuffix(got.Message, string(list)) {
 			t.Errorf("list %q: got %+v, want the fix %q", list, got, want)
 		}
