@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/ipam"
 )
@@ -67,7 +68,8 @@ func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []D
 	if c.Docker == nil {
 		return nil, nil
 	}
-	if own := cmp.Or(labels.OfUser(c, labels.Trust{Prior: true}, labels.Network), c.Annotations[labels.Network]); own == "false" || own == "none" {
+	own := cmp.Or(labels.OfUser(c, labels.Trust{Prior: true}, labels.Network), c.Annotations[labels.Network])
+	if own != "" && labelspec.Declines(own, a.cfg.Networks.Names()) {
 		return nil, nil
 	}
 	for _, name := range c.Docker.Networks {

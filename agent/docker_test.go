@@ -92,3 +92,27 @@ func TestListingSkipsUnchangedDocker(t *testing.T) {
 		})
 	}
 }
+
+// TestDecliningValues starts a container on a Docker network that belongs to the network default.
+func TestDecliningValues(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]int{"false": 0, "none": 0, "no": 0, "0": 0, "NO": 0, "False": 0, " false ": 0, "off": 2} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBed(t, bedSubnet)
+			b.kernel = &dockerKernel{fakeKernel: b.k}
+			d := dockerstate.Container{Networks: []string{"mesh"}, Labels: map[string]string{labels.Network: value}}
+			b.c.change = func(c *events.Container) { c.Docker, c.Labels = &d, maps.Clone(d.Labels) }
+			nets := &someNetworks{}
+			nets.names.Store(&[]string{ipam.DefaultNetwork, "off"})
+			b.networks = nets
+			b.start()
+			defer b.halt()
+			b.list()
+			b.running("web", nil)
+			b.wait(time.Second)
+			if got := b.a.Endpoints(); len(got) != want {
+				t.Errorf("%q gives %d endpoints, want %d", value, len(got), want)
+			}
+		})
+	}
+}

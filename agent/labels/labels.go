@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/base/namedport"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -21,16 +22,16 @@ import (
 
 // The label contract. The same keys are valid as OCI annotations.
 const (
-	labelPrefix = "stellar.io/"
-	Network     = labelPrefix + "network"
+	labelPrefix = labelspec.Prefix
+	Network     = labelspec.Network
 	IP          = labelPrefix + "ip"
 	MAC         = labelPrefix + "mac"
 	Hostname    = labelPrefix + "hostname"
 	Ifname      = labelPrefix + "ifname"
 	MTU         = labelPrefix + "mtu"
-	Strict      = labelPrefix + "strict"
+	Strict      = labelspec.Strict
 	DNS         = labelPrefix + "dns"
-	Service     = labelPrefix + "service"
+	Service     = labelspec.Service
 	Aliases     = labelPrefix + "aliases"
 	Ready       = labelPrefix + "ready"
 	Ports       = labelPrefix + "ports"
@@ -48,7 +49,7 @@ const (
 
 // Matters reports whether a label, a container's or its image's, matters here.
 func Matters(key string) bool {
-	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlstate.Prefix) || key == composeService || key == composeProject ||
+	return labelspec.Resembles(key) || strings.HasPrefix(key, nerdctlstate.Prefix) || key == composeService || key == composeProject ||
 		key == nerdctlstate.AvoidAddresses || key == nerdctlstate.AvoidPorts || key == SidecarRestart || key == explicitlyStopped ||
 		key == restartStatus || key == restartPolicy || key == nerdctlstate.SuspendedRestart || dockerstate.Matters(key)
 }
@@ -117,7 +118,7 @@ func Reject(code, format string, args ...any) *RejectError {
 // asks for what it cannot get, such as a network that is not among networks. Of several
 // networks, one has to be among them. It is pure.
 func Parse(c *events.Container, t Trust, networks []string) (*Wish, error) {
-	settings, err := trustedSettings(c, t)
+	settings, err := trustedSettings(c, t, networks)
 	if err != nil {
 		return nil, err
 	}

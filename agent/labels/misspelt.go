@@ -3,10 +3,12 @@ package labels
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
@@ -18,7 +20,7 @@ var keys = []string{Network, IP, MAC, Hostname, Ifname, MTU, Strict, DNS, Servic
 // The agent shows such a container as rejected and otherwise leaves it alone, strict or not:
 // it may have run for long.
 func Misspelt(c *events.Container, t Trust) *RejectError {
-	settings, err := trustedSettings(c, t)
+	settings, err := trustedSettings(c, t, nil)
 	if _, said := settings[Network]; said || err != nil {
 		return nil
 	}
@@ -28,7 +30,7 @@ func Misspelt(c *events.Container, t Trust) *RejectError {
 	}
 	typed := slices.Sorted(maps.Keys(settings))
 	for _, key := range typed {
-		if _, _, perNetwork := cutNetwork(key); !perNetwork && !slices.Contains(keys, key) {
+		if !isKnown(key) {
 			return unknownKey(key)
 		}
 	}
@@ -41,13 +43,25 @@ func Misspelt(c *events.Container, t Trust) *RejectError {
 	return Reject("label", "%s does nothing without %s=true (containerd drops a label without a value)", typed[0], Network)
 }
 
+func isKnown(key string) bool {
+	_, _, perNetwork := cutNetwork(key)
+	return perNetwork || slices.Contains(keys, key)
+}
+
 // unknownKey names the right key if one is near.
 func unknownKey(key string) *RejectError {
-	short := key[:min(len(key), len(labelPrefix)+maxValue)]
-	if near := input.Nearest(strings.TrimPrefix(short, labelPrefix), names()); near != "" {
-		return Reject("label", "unknown key %s: did you mean %s?", Printable(key), labelPrefix+near)
+	shown := Printable(key)
+	if strings.Contains(shown, " ") {
+		shown = strconv.Quote(shown)
 	}
-	return Reject("label", "unknown key %s", Printable(key))
+	intended := labelspec.Intended(key[:min(len(key), len(labelPrefix)+maxValue)])
+	if !isKnown(intended) {
+		intended = labelPrefix + input.Nearest(strings.TrimPrefix(intended, labelPrefix), names())
+	}
+	if intended == labelPrefix {
+		return Reject("label", "unknown key %s", shown)
+	}
+	return Reject("label", "unknown key %s: did you mean %s?", shown, intended)
 }
 
 func names() (out []string) {

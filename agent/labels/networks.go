@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/ipam"
 )
 
@@ -63,7 +64,7 @@ func splitNetworks(value string) ([]string, *RejectError) {
 			name = ipam.DefaultNetwork
 		case !networkName.MatchString(name) && !strings.Contains(value, ","):
 			return nil, Reject("label", "%s=%q is not true, false, none or a network name", Network, Printable(value))
-		case !networkName.MatchString(name) || name == "false" || name == "none":
+		case !networkName.MatchString(name) || labelspec.AlwaysDeclines(name):
 			return nil, Reject("label", "%s=%q: %q is not a valid network name", Network, Printable(value), Printable(name))
 		}
 		if !slices.Contains(list, name) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 )
 
@@ -56,18 +57,21 @@ type setting struct{ value, source string }
 // sourceImage is the source of a label that the container inherited from its image.
 const sourceImage = "image"
 
+// declined replaces each value of stellar.io/network that keeps a container out of all networks.
+const declined = "false"
+
 func (s settings) dropImage() {
 	maps.DeleteFunc(s, func(_ string, v setting) bool { return v.source == sourceImage })
 }
 
 func (s settings) wantNetwork() bool {
 	n, ok := s[Network]
-	return ok && n.value != "false" && n.value != "none"
+	return ok && n.value != declined
 }
 
-// isOurs reports whether a key has Stellar's label prefix. The key may still be unknown or misspelled.
+// isOurs reports whether a key looks like Stellar's. The key may still be unknown or misspelled.
 func isOurs(key string) bool {
-	return strings.HasPrefix(key, labelPrefix) && !strings.Contains(key, nerdctlstate.Prefix)
+	return labelspec.Resembles(key) && !strings.Contains(key, nerdctlstate.Prefix)
 }
 
 // trustedSettings merges a container's labels and annotations. A label that the user set overrides an annotation.
@@ -76,7 +80,7 @@ func isOurs(key string) bool {
 // settings request a network, an untrusted label causes a rejection, with two exceptions that are explained below. If
 // they request no network, untrusted labels are returned with the source sourceImage, and the caller must not apply
 // them.
-func trustedSettings(c *events.Container, t Trust) (settings, error) {
+func trustedSettings(c *events.Container, t Trust, networks []string) (settings, error) {
 	out := settings{}
 	for key, value := range c.Annotations {
 		if _, labelled := c.Labels[key]; isOurs(key) && (labelled || !t.Copies[key]) {
@@ -96,9 +100,12 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 
 		case !unread && (!inImage || imageValue != value):
 			out[key] = setting{value, "label"}
-		case !annotated:
+		case !annotated && strings.HasPrefix(key, labelPrefix): // An image's misspelt prefix is no mistake of the user.
 			out[key] = setting{value, sourceImage}
 		}
+	}
+	if n := out[Network]; labelspec.Declines(n.value, networks) {
+		out[Network] = setting{declined, n.source}
 	}
 	if !out.wantNetwork() {
 		return out, nil
@@ -129,7 +136,7 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 func Copies(c *events.Container) map[string]bool {
 	var copies map[string]bool
 	for key, value := range c.Annotations {
-		if label, ok := c.Labels[key]; ok && label == value && strings.HasPrefix(key, labelPrefix) {
+		if label, ok := c.Labels[key]; ok && label == value && labelspec.Resembles(key) {
 			if copies == nil {
 				copies = map[string]bool{}
 			}

@@ -11,16 +11,11 @@ import (
 	"syscall"
 
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/labelspec"
 )
 
 // spec is the config.json of a bundle, as its author wrote it.
 type spec []byte
-
-// The keys that say here what a container asks for, as annotations.
-const (
-	keyNetwork = "stellar.io/network"
-	keyStrict  = "stellar.io/strict"
-)
 
 // wish is what can be known without an agent: the annotations. They tell less
 // than the labels, which ctr copies to them and nerdctl does not. A container
@@ -32,12 +27,15 @@ func (s spec) wish() (wanted, strict bool) {
 	if err := json.Unmarshal(s, &c); err != nil {
 		return false, false
 	}
-	network, asked := c.Annotations[keyNetwork]
-	if network == "false" || network == "none" {
+	if labelspec.AlwaysDeclines(c.Annotations[labelspec.Network]) {
 		return false, false
 	}
-	strict = c.Annotations[keyStrict] == "true"
-	return asked || strict, strict
+	for key, value := range c.Annotations {
+		intended := labelspec.Intended(key)
+		wanted = wanted || intended == labelspec.Network
+		strict = strict || key == labelspec.Strict && value == "true"
+	}
+	return wanted || strict, strict
 }
 
 // hook is an entry of the spec's hooks.

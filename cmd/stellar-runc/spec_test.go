@@ -74,6 +74,9 @@ func TestWish(t *testing.T) {
 		{in: `{"annotations":{"stellar.io/strict":"true"}}`, wanted: true, strict: true}, // the network is asked for by a label
 		{in: `{"annotations":{"stellar.io/network":"none","stellar.io/strict":"true"}}`},
 		{in: `{"annotations":{"stellar.io/network":"false"}}`},
+		{in: `{"annotations":{"stellar.io/network":" False","stellar.io/strict":"true"}}`},
+		{in: `{"annotations":{"stellar.io/network":"no","stellar.io/strict":"true"}}`, wanted: true, strict: true}, // such a network may exist
+		{in: `{"annotations":{"Stellar.io/Network":"true"}}`, wanted: true},
 		{in: `{"annotations":{"other":"true"}}`},
 		{in: `{"annotations":null}`},
 		{in: `{"annotations":{"stellar.io/strict":true}}`},

@@ -15,6 +15,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/runtime/attachclient"
 )
 
@@ -144,7 +145,7 @@ func (w wrapper) without(ref api.ContainerRef, strict bool, why error) error {
 }
 
 func noNetwork(ref api.ContainerRef, why error) error {
-	return fmt.Errorf("container %s/%s must not run without its network (%s=true): %s", ref.Namespace, ref.Container, keyStrict, reason(why))
+	return fmt.Errorf("container %s/%s must not run without its network (%s=true): %s", ref.Namespace, ref.Container, labelspec.Strict, reason(why))
 }
 
 // reason is an error with its hint, in one line.

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/engine/compose"
@@ -45,7 +46,7 @@ func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.E
 	for _, c := range containers {
 		network := cmp.Or(labels.OfUser(&c, labels.Trust{}, labels.Network), c.Annotations[labels.Network])
 		fact := check.DockerContainer{
-			Who: c.String(), Name: cmp.Or(labels.Name(&c, labels.Trust{}), c.ID), Asks: network != "" && network != "false" && network != "none",
+			Who: c.String(), Name: cmp.Or(labels.Name(&c, labels.Trust{}), c.ID), Asks: network != "" && !labelspec.Declines(network, p.Networks.Names()),
 		}
 		in := func(network string) bool {
 			return slices.ContainsFunc(endpoints, func(e agent.Endpoint) bool { return e.Key == c.Key && (network == "" || e.Network == network) })

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"slices"
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
@@ -84,6 +85,9 @@ func (n *Node) networkParts(p *parts) *networks.Parts {
 	}
 }
 
+// nodeRejections are the agent's rejection codes whose cause lies in the node or the network, and not in the container.
+var nodeRejections = []string{"subnet-full", "node-full", "network-denied"}
+
 // dockerEndpoints implements networks.Parts.DockerEndpoints.
 func (p *parts) dockerEndpoints(ctx context.Context) (list []networks.DockerEndpoint, err error) {
 	if !chans.Wait(ctx, p.Agent.Settled()) {
@@ -106,7 +110,7 @@ func (p *parts) dockerEndpoints(ctx context.Context) (list []networks.DockerEndp
 			list = append(list, networks.DockerEndpoint{
 				Container: e.Key.ID, Name: e.Name, Network: e.Network, ByDocker: e.Source == "docker", Reason: e.Reason,
 				Pending: e.State == agent.StatePending || e.State == agent.StateRetrying, Rejected: e.State == agent.StateRejected,
-				Unpublished: !published,
+				Misconfigured: e.State == agent.StateRejected && !slices.Contains(nodeRejections, e.RejectCode), Unpublished: !published,
 			})
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 )
@@ -119,7 +120,11 @@ func (s *Service) joinNetworks(networks map[string]*Network, addOptions func(*Ne
 func (s *Service) addLabelledNetworks() {
 	for name := range strings.SplitSeq(s.Setting(labels.Network), ",") {
 		name = strings.TrimSpace(name)
-		if name == "" || name == "false" || name == "none" {
+		if name == "" {
+			continue
+		}
+		if labelspec.AlwaysDeclines(name) {
+			s.Fail("%s=%s contradicts the service's networks; to keep the service out, give it `network_mode: bridge` or `network_mode: none`", labels.Network, name)
 			continue
 		}
 		n := &Network{Key: name, External: true}
@@ -196,7 +201,7 @@ func (s *Service) checkLabels() {
 	}
 	var requested labels.Wish
 	for _, key := range slices.Sorted(maps.Keys(all)) {
-		if !strings.HasPrefix(key, "stellar.io/") || all[key] == "" {
+		if !labelspec.Resembles(key) || all[key] == "" {
 			continue
 		}
 		if rejected := requested.Set(key, all[key]); rejected != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/engine/compose"
 )
 
@@ -22,7 +23,7 @@ func newPlan(p *compose.Project, run *compose.OneOff) *compose.Plan {
 		if owner := s.Config.NetworkMode.Service(); owner != "" {
 			s.Owner = owner
 		}
-		if own := s.Setting(labels.Network); own == "false" || own == "none" {
+		if labelspec.Declines(s.Setting(labels.Network), nil) { // If a network is called no or off, the agent still attaches it.
 			return
 		}
 		joined := s.Join(func(*compose.Network, compose.ServiceNetwork) {})

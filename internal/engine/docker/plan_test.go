@@ -112,7 +112,7 @@ services:
   web: {networks: {proxy: null, default: null}}
   side: {network_mode: "service:web", container_name: torrents}
   labelled: {networks: {default: null}, labels: {stellar.io/network: proxy-net}}
-  declining: {networks: {proxy: null}, labels: {stellar.io/network: "false"}}
+  declining: {networks: {proxy: null}, labels: {stellar.io/network: "off"}}
   db: {networks: {default: null}}
   elsewhere: {networks: {proxy: null}}
 `))

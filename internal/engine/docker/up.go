@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -138,7 +139,7 @@ func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 func unattached(list string, inCluster map[string]string, endpoints []api.Endpoint) (problems []string) {
 	for line := range strings.Lines(list) {
 		f := strings.SplitN(strings.TrimSpace(line), "|", 4)
-		if len(f) < 4 || f[3] == "false" || f[3] == "none" {
+		if len(f) < 4 || labelspec.Declines(f[3], nil) {
 			continue
 		}
 		inClusterNetwork := slices.ContainsFunc(strings.Split(f[2], ","), func(name string) bool { return inCluster[name] != "" })

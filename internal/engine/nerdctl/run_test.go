@@ -47,6 +47,7 @@ func TestRunArgs(t *testing.T) {
 		"--network a --net b,a --network c nginx":        ours + "a,b,c" + none + "nginx",
 		"-l stellar.io/network=prod nginx":               ours + "prod" + none + "-l stellar.io/network=prod nginx",
 		"-l stellar.io/network=false nginx":              ours + "false --network none -l stellar.io/network=false nginx",
+		"-l stellar.io/network=no nginx":                 ours + "no --network none -l stellar.io/network=no nginx",
 		"-l stellar.io/strict=false nginx":               ours + "true --network none -l stellar.io/strict=false nginx",
 		"--net none -l stellar.io/network=a nginx":       strict + "--net none -l stellar.io/network=a nginx",
 		"--network host nginx":                           "--network host nginx",

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/labelspec"
 )
 
 // isEngineNetwork reports whether the engine handles a --network value itself. That is true of the built-in networks,
@@ -46,11 +47,11 @@ func (r Line) Setting(key string) (value string) {
 
 // Networks returns the Stellar networks that the container requests. An explicit label takes precedence over --network.
 func (r Line) Networks() []string {
-	switch own := r.Setting(labels.Network); own {
-	case "":
+	switch own := r.Setting(labels.Network); {
+	case own == "":
 		ours, _ := r.SplitNetworks()
 		return ours
-	case "false", "none":
+	case labelspec.Declines(own, nil): // If a network is called no or off, the agent still attaches it.
 		return nil
 	default:
 		return strings.Split(strings.ReplaceAll(own, " ", ""), ",")

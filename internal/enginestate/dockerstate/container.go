@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/base/publish"
 )
 
@@ -64,7 +65,7 @@ type Container struct {
 	Revision uint64
 
 	Name, Domainname string
-	// Labels holds the non-empty labels with the prefix stellar.io/, including the labels inherited from the image.
+	// Labels holds the non-empty labels that look like Stellar's, including the labels inherited from the image.
 	Labels map[string]string
 	// ImageLabels holds the image's labels, and ImageKnown reports whether they were read successfully. They are read
 	// only for containers with a stellar.io/ label.
@@ -83,6 +84,8 @@ type Container struct {
 	Endpoints        map[string]Endpoint // keyed by network; a network is missing until Docker has saved its ID or address
 	// Networked reports whether Docker gives the container an interface. That interface carries the default route.
 	Networked bool
+	// OnDefaultBridge reports whether the container is on Docker's built-in network bridge.
+	OnDefaultBridge bool
 	// PeerNames lists the container names and aliases on this container's user-defined networks, sorted and in lower
 	// case. Stopped containers are included, and so is this container. An empty list means that this container does not
 	// use Docker's embedded DNS server.
@@ -110,10 +113,8 @@ const (
 	composeHash    = "com.docker.compose.config-hash"
 )
 
-const labelPrefix = "stellar.io/"
-
 // Matters reports whether this package needs the image label with the given key.
-func Matters(key string) bool { return key == composeHash || strings.HasPrefix(key, labelPrefix) }
+func Matters(key string) bool { return key == composeHash || labelspec.Resembles(key) }
 
 // config holds the fields of Docker's config.v2.json that this package uses.
 type config struct {
@@ -157,10 +158,10 @@ type hostConfig struct {
 
 func (c *membership) name() string { return strings.TrimPrefix(c.Name, "/") }
 
-// ownLabels returns the labels with the prefix stellar.io/. It omits labels with an empty value, as containerd does.
+// ownLabels returns the labels that look like Stellar's. It omits labels with an empty value, as containerd does.
 func (c *config) ownLabels() (own map[string]string) {
 	for key, value := range c.Config.Labels {
-		if strings.HasPrefix(key, labelPrefix) && value != "" {
+		if labelspec.Resembles(key) && value != "" {
 			if own == nil {
 				own = map[string]string{}
 			}

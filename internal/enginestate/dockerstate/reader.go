@@ -92,6 +92,7 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	c.Aliases, c.Ports = conf.aliases(), conf.NetworkSettings.Ports.ports()
 	c.Addresses, c.Endpoints = conf.addresses(), conf.endpoints()
 	c.Networked, c.Networks = conf.networks()
+	_, c.OnDefaultBridge = conf.NetworkSettings.Networks["bridge"]
 	if len(c.Networks) > 0 {
 		c.PeerNames = all.namesIn(c.Networks)
 	}

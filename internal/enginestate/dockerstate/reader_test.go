@@ -54,7 +54,7 @@ func TestRead(t *testing.T) {
 		want     *Container
 	}{
 		{"default bridge", web, s.mounts(web), &Container{
-			ID: web, ResolvConf: true, Hosts: true, Name: "web", Domainname: "example.test", Networked: true,
+			ID: web, ResolvConf: true, Hosts: true, Name: "web", Domainname: "example.test", Networked: true, OnDefaultBridge: true,
 			Servers: []string{"192.0.2.53"}, Search: []string{"office.test"}, Options: []string{"ndots:2"}, ExtraHosts: []string{"nas:192.0.2.7"},
 		}},
 		{"the user's mounts", lone, Mounts{s.mounts(lone).Hostname, "/etc/resolv.conf", "/etc/hosts"}, &Container{ID: lone, Name: "lone", Servers: []string{}}},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"al.essio.dev/pkg/shellescape"
@@ -186,6 +187,8 @@ func (k *Keeper) observeFor(ctx context.Context, hostNetworkID string) (host, er
 	if err != nil {
 		return h, k.errDaemon(err)
 	}
+	cluster, _ := k.cfg.Networks() // A node without a cluster has no networks.
+	h.stellarNetworks = slices.Collect(maps.Keys(cluster.Networks))
 	return h, k.refuseOtherDaemon(api.DockerConversion{HostNetworkID: hostNetworkID}, h)
 }
 
@@ -291,7 +294,7 @@ func refuseRival(call api.DockerConnection, spec api.DockerNetworkSpec, all conn
 func (h host) needingAddress(n network) map[string]string {
 	names := map[string]string{}
 	for _, c := range h.members(n) {
-		if c.running && !c.declinesStellar() {
+		if c.running && !h.declinesStellar(c) {
 			names[c.id] = c.name
 		}
 	}

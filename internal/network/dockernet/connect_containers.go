@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
@@ -66,7 +67,7 @@ func (k *Keeper) AffectedContainers(ctx context.Context, call api.DockerConnecti
 
 // affectedBy returns the fields of a Container that Docker's list of containers provides.
 func (h host) affectedBy(candidates []Candidate, c container) Container {
-	out := Container{Name: c.name, ServiceLabel: c.labels["stellar.io/service"], Stopped: !c.running, Names: map[string][]string{}}
+	out := Container{Name: c.name, ServiceLabel: c.labels[labelspec.Service], Stopped: !c.running, Names: map[string][]string{}}
 	out.ID = c.id
 	// Check the one-off label, because a container can inherit the project and service labels from an image that compose built.
 	if strings.EqualFold(c.labels["com.docker.compose.oneoff"], "false") {
@@ -74,7 +75,7 @@ func (h host) affectedBy(candidates []Candidate, c container) Container {
 	}
 	for _, candidate := range candidates {
 		isMember := h.endpointKey(c, h.networks[candidate.Name]) != ""
-		if candidate.Changed && isMember && !c.declinesStellar() {
+		if candidate.Changed && isMember && !h.declinesStellar(c) {
 			out.Networks = append(out.Networks, candidate.Network)
 		}
 	}
@@ -82,14 +83,14 @@ func (h host) affectedBy(candidates []Candidate, c container) Container {
 }
 
 // declinesStellar reports whether a label keeps the container out of all Stellar networks.
-func (c container) declinesStellar() bool {
-	return slices.Contains([]string{"false", "none"}, c.labels["stellar.io/network"])
+func (h host) declinesStellar(c container) bool {
+	return labelspec.Declines(c.labels[labelspec.Network], h.stellarNetworks)
 }
 
 // isInCluster reports whether a label, a managed network or a connected network puts a container into a Stellar network.
 func (h host) isInCluster(c container, connections map[string]string) bool {
-	if c.labels["stellar.io/network"] != "" {
-		return !c.declinesStellar()
+	if c.labels[labelspec.Network] != "" {
+		return !h.declinesStellar(c)
 	}
 	for name, n := range h.networks {
 		spansMachines := n.isManaged() || connections[name] != ""

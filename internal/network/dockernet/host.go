@@ -15,6 +15,8 @@ type host struct {
 	networks   map[string]network // by name
 	containers []container        // running or not, sorted by name
 	info       daemonInfo
+	// stellarNetworks holds the names of the cluster's networks. Only Keeper.observeFor sets it.
+	stellarNetworks []string
 
 	// Keeper.decideAll fills in the remaining fields only if a decision depends on them.
 	routes      []netip.Prefix // the destinations of the routes that other programs have added

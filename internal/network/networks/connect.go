@@ -37,7 +37,9 @@ type DockerEndpoint struct {
 	// up. In both cases, Reason holds the explanation.
 	Pending, Rejected bool
 	Reason            string
-	Unpublished       bool // the replicated state lacks the endpoint's names
+	// Misconfigured is true if the agent has rejected the container for its own settings, such as a label.
+	Misconfigured bool
+	Unpublished   bool // the replicated state lacks the endpoint's names
 }
 
 // ListDocker implements server.DockerConnector.
@@ -226,6 +228,7 @@ func (c *connector) joinNetwork(ctx context.Context, spec api.ProjectSpec) error
 
 // awaitAttached waits until the running containers of the newly connected networks have their interfaces. It then waits up
 // to publishTimeout for their DNS names to be replicated. That timeout is not an error, because there may be no leader.
+// A misconfigured container gets a notice, and does not keep the other containers out of the cluster.
 func (c *connector) awaitAttached(ctx context.Context) error {
 	deadline := time.Now().Add(attachTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline.Add(usableTimeout))
@@ -236,10 +239,13 @@ func (c *connector) awaitAttached(ctx context.Context) error {
 			return err
 		}
 		waiting := false
+		var rejected []string
 		for _, e := range endpoints {
 			switch timedOut := e.Pending && time.Now().After(deadline); {
 			case !c.adds(e):
 			case e.Rejected && c.call.ForCompose: // Compose may be about to replace the container.
+			case e.Misconfigured:
+				rejected = append(rejected, fmt.Sprintf("the container %s gets no interface: %s", cmp.Or(e.Name, e.Container), e.Reason))
 			case e.Rejected || timedOut:
 				return api.Errorf(api.CodeConflict, "nothing was connected, because the container %s gets no interface: %s", cmp.Or(e.Name, e.Container), e.Reason).
 					WithHint("fix the cause or stop that container, and repeat the command")
@@ -250,7 +256,7 @@ func (c *connector) awaitAttached(ctx context.Context) error {
 			}
 		}
 		if !waiting {
-			c.plan.notices = append(c.plan.notices, unseenNotices(c.candidates, endpoints)...)
+			c.plan.notices = slices.Concat(c.plan.notices, rejected, unseenNotices(c.candidates, endpoints))
 			return nil
 		}
 		if !chans.Sleep(ctx, attachPoll) {
@@ -265,7 +271,7 @@ func unseenNotices(candidates []dockernet.Candidate, endpoints []DockerEndpoint)
 	for _, c := range candidates {
 		unseen := maps.Clone(c.Members)
 		for _, e := range endpoints {
-			if e.Network == c.Network {
+			if e.Network == c.Network || e.Rejected {
 				delete(unseen, e.Container)
 			}
 		}

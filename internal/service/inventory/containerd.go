@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
@@ -41,7 +42,7 @@ func (s *scan) containerdContainers(ctx context.Context) (list []Container, err 
 		if record.Docker != nil {
 			continue
 		}
-		c := fromContainerd(&record)
+		c := s.fromContainerd(&record)
 		if c.Mode != "" {
 			s.sharing = append(s.sharing, c)
 		}
@@ -64,11 +65,11 @@ func (s *scan) mayCover(key events.Key, name string) bool {
 	return name != ""
 }
 
-func fromContainerd(record *events.Container) Container {
+func (s *scan) fromContainerd(record *events.Container) Container {
 	label := func(key string) string { return labels.OfUser(record, labels.Trust{Prior: true}, key) }
 	c := Container{
 		Key: record.Key, Status: containerdStatus(record), Name: cmp.Or(label(nerdctlstate.Name), record.ID),
-		Image: record.Image, Created: record.Created, Labels: record.Labels, PlainEngine: record.CNI && !declines(label(labels.Network)),
+		Image: record.Image, Created: record.Created, Labels: record.Labels, PlainEngine: record.CNI && !labelspec.Declines(label(labels.Network), s.networks),
 	}
 	c.Stateless = len(record.WritableMounts) == 0
 	c.Project, c.Service = nerdctlstate.ComposeService(label)

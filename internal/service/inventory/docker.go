@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/service/endpoints"
 	"stellar.io/stellar/ipam"
@@ -105,7 +106,7 @@ func (s *scan) fromDockerListing(l dockerstate.Listed) Container {
 	c := Container{Key: events.Key{Namespace: dockerstate.Namespace, ID: l.ID}, Name: l.Name(), Image: l.Image, Created: time.Unix(l.Created, 0), Labels: l.Labels}
 	c.ImageID, c.Mode = l.ImageID, l.HostConfig.NetworkMode
 	c.Project, c.Service = l.Compose()
-	if declines(l.Labels[labels.Network]) {
+	if labelspec.Declines(l.Labels[labels.Network], s.networks) {
 		return c
 	}
 	for _, network := range ipam.SplitNames(strings.ReplaceAll(l.Labels[labels.Network], " ", "")) {

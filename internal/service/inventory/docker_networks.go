@@ -5,6 +5,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -17,7 +18,7 @@ import (
 func (s *scan) networksOf(c Container, l dockerstate.Listed) api.ContainerNetworks {
 	out := api.ContainerNetworks{
 		Name: c.Name, Namespace: c.Namespace, Container: c.ID, Project: c.Project, Service: c.Service,
-		Running: l.State == "running", OptedOut: declines(l.Labels[labels.Network]), Networks: slices.Compact(slices.Sorted(slices.Values(c.Networks))),
+		Running: l.State == "running", OptedOut: labelspec.Declines(l.Labels[labels.Network], s.networks), Networks: slices.Compact(slices.Sorted(slices.Values(c.Networks))),
 		NetworkMode: reportedMode(c.Mode),
 	}
 	for name := range l.NetworkSettings.Networks {

@@ -119,6 +119,7 @@ type scan struct {
 	projects  record.File
 	endpoints map[events.Key][]agent.Endpoint
 
+	networks    []string          // the names of this node's Stellar networks
 	bridges     map[string]string // the Stellar network of each managed Docker network, by the name of its bridge
 	connections map[string]string // the Stellar network of each connected Docker network, by Docker's name
 
@@ -131,7 +132,7 @@ type scan struct {
 
 func (inv *Inventory) newScan(p *service.Parts, match func(project string) bool) *scan {
 	s := &scan{Parts: p, match: match, projects: p.Networks.Projects(), endpoints: map[events.Key][]agent.Endpoint{}}
-	s.dockerNames = map[string]string{}
+	s.networks, s.dockerNames = p.Networks.Names(), map[string]string{}
 	s.bridges, s.connections = p.Net.DockerBridges(), inv.connections()
 	for _, e := range p.Agent.Endpoints() {
 		key := events.Key{Namespace: dockerstate.PlainNamespace(e.Key.Namespace), ID: e.Key.ID}
@@ -167,6 +168,3 @@ func (s *scan) complete(c Container) Container {
 	c.PlainEngine = c.PlainEngine && len(c.Networks) == 0
 	return c
 }
-
-// declines reports whether a container opts out of Stellar's networks, given the value of its stellar.io/network label.
-func declines(label string) bool { return label == "false" || label == "none" }

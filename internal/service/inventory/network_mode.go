@@ -37,7 +37,7 @@ func (s *scan) sharedNamespaces(ctx context.Context) (list []api.ContainerNetwor
 			continue
 		}
 		if record, err := s.Containerd.Look(ctx, c.mainKey()); err == nil { // The main container may have been removed.
-			byKey[record.Key] = fromContainerd(&record)
+			byKey[record.Key] = s.fromContainerd(&record)
 		}
 	}
 	for _, c := range byKey {

@@ -17,7 +17,9 @@ services:
     b:
         image: x
         labels:
+            Stellar.io/IP: 10.0.0.9
             stellar.io/aliasses: x
+            stellar.io/network: "False"
         mac_address: ${X}
         networks:
             twin: null
