@@ -209,7 +209,7 @@ type Endpoint struct {
 	ReadyPath      string // if set, the probe at the port Ready is an HTTP request for this path
 	HealthCheck    bool   // Docker runs a health check in it
 	Reason         string
-	RejectCode     string    // labels.RejectError.Code, in StateRejected
+	RejectCode     string    // labels.RejectError.Code; also set if a rejected container keeps its endpoint until its task ends
 	Since          time.Time // when State was reached
 	Created        time.Time // the container's creation time
 	PID            int

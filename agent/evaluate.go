@@ -46,8 +46,9 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 		in.c.misspelt = labels.Misspelt(c, trust)
 	}
 	in.c.nsByPath = c.NetNS == events.NetNSPath
+	wayOut := in.agent.refuseWayOut(c, list)
 	for i := range list {
-		list[i].refused = cmp.Or(list[i].refused, unattachable(c))
+		list[i].refused = cmp.Or(list[i].refused, unattachable(c), wayOut)
 	}
 	invalid, _ := asRejection(err)
 	return &evaluation{config: config, refused: cmp.Or(invalid, fatalRefusal(list), in.c.misspelt), invalid: invalid}, list

@@ -38,7 +38,7 @@ var (
 	grades           = []Grade{GradeSync, GradeHeld, GradeEarly, GradeLate, GradeAdopted}
 	rejectionReasons = []string{
 		"address", "address-reserved", "address-taken", "host-network", "image-label", "image-unreadable", "interface",
-		"label", "mac", "mac-taken", "mtu", "network", "network-denied", "node-full", "port-taken", "publish", "route", "runtime", "subnet-full",
+		"internal", "label", "mac", "mac-taken", "mtu", "network", "network-denied", "node-full", "port-taken", "publish", "route", "runtime", "subnet-full",
 	}
 	stepNames = map[step]string{stepDetach: "detach", stepRelease: "release", stepBind: "bind", stepAttach: "attach", stepForget: "forget", stepPublish: "publish", stepUnpublish: "unpublish"}
 )

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/ipam"
 )
@@ -39,6 +40,29 @@ func (a *Agent) admit(network, namespace string) *labels.RejectError {
 		return labels.Reject("network-denied", "containerd namespace %s may not use network %s (allow it with `stellar network set %[2]s --allow-namespace …`)", namespace, network)
 	}
 	return nil
+}
+
+// refuseWayOut returns a rejection if all of a container's networks are internal, and its engine's default bridge leads
+// outside. An engine adds that bridge unasked. So the rule spares a container whose user has listed its networks to the
+// engine, as Docker networks or CNI networks.
+func (a *Agent) refuseWayOut(c *events.Container, list []membership) *labels.RejectError {
+	isOpen := func(m membership) bool { return !a.cfg.Networks.Internal(m.network) }
+	bypassesEngine := func(m membership) bool { return m.config.Source != sourceDocker && m.config.Source != SourceCNI }
+	i := slices.IndexFunc(list, bypassesEngine)
+	if i < 0 || slices.ContainsFunc(list, isOpen) || !onDefaultBridge(c) {
+		return nil
+	}
+	rejection := labels.Reject("internal", "network %s is internal, but the container's default bridge leads outside: use --network none", list[i].network)
+	rejection.Strict = list[i].config.Strict
+	return rejection
+}
+
+// onDefaultBridge reports whether a container is on the network bridge of Docker or nerdctl.
+func onDefaultBridge(c *events.Container) bool {
+	if c.Docker != nil {
+		return c.Docker.OnDefaultBridge
+	}
+	return slices.Contains(chosen(c).cniNetworks, "bridge")
 }
 
 // networkGone reports whether the network that a record is in was removed.

@@ -9,22 +9,25 @@ import (
 	"time"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 	"stellar.io/stellar/ipam"
 )
 
 // someNetworks are those that a test changes while the agent works.
 type someNetworks struct {
 	oneNetwork
-	names  atomic.Pointer[[]string]
-	denied string // a containerd namespace that may use default alone
-	gone   atomic.Bool
+	names    atomic.Pointer[[]string]
+	denied   string // a containerd namespace that may use default alone
+	gone     atomic.Bool
+	internal atomic.Bool // whether the network vault is internal
 }
 
 func (n *someNetworks) Names() []string { return *n.names.Load() }
 func (n *someNetworks) Admits(network, namespace string) bool {
 	return network == ipam.DefaultNetwork || namespace != n.denied
 }
-func (n *someNetworks) Gone(netip.Addr) bool { return n.gone.Load() }
+func (n *someNetworks) Gone(netip.Addr) bool         { return n.gone.Load() }
+func (n *someNetworks) Internal(network string) bool { return network == "vault" && n.internal.Load() }
 
 // TestNetworkComesAndGoes: a container that asks for a network that is not there gets it when
 // it is, and loses it with it, whether or not it runs; its containerd namespace must be let in.
@@ -65,5 +68,35 @@ func TestNetworkComesAndGoes(t *testing.T) {
 		b.want(x, StateRejected)
 		b.wantLinks(0)
 		b.wantLeases(0)
+	})
+}
+
+func TestInternalNetworkExcludesDefaultBridge(t *testing.T) {
+	t.Parallel()
+	withAgent(t, func(b *bed) {
+		nets := &someNetworks{}
+		nets.names.Store(&[]string{ipam.DefaultNetwork, "vault"})
+		b.networks = nets
+		b.restart()
+		on := func(networks, engineNetworks string) map[string]string {
+			return map[string]string{labels.Network: networks, nerdctlstate.Networks: engineNetworks}
+		}
+		const bridge = `["bridge"]`
+		early := b.running("early", on("vault", bridge))
+		address := b.want(early, StateAttached).Address
+
+		nets.internal.Store(true)
+		b.a.NetworksChanged()
+		b.restart()
+		if e := b.want(early, StateAttached); e.Address != address || !e.NamesKnown || e.RejectCode != "internal" {
+			t.Errorf("a running container must keep its endpoint, and be reported: %+v", e)
+		}
+
+		if e := b.want(b.running("late", on("vault", bridge)), StateRejected); !strings.Contains(e.Reason, "--network none") {
+			t.Errorf("the reason lacks the fix: %s", e.Reason)
+		}
+		b.want(b.running("alone", on("vault", nerdctlstate.NoNetwork)), StateAttached)
+		b.want(b.running("chosen", on("vault", `["front"]`)), StateAttached)
+		b.want(b.running("both", on("vault,default", bridge)), StateAttached)
 	})
 }

@@ -44,7 +44,8 @@ func (rep *reporter) describe(rec *record) Endpoint {
 	if lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner); ok {
 		e.Address, e.Network = lease.Addr, lease.Network
 	}
-	if rec.config != nil && rec.refused == nil {
+	isMember := rec.refused == nil || rec.endpoint != nil
+	if rec.config != nil && isMember {
 		e.Names, e.Links, e.NamesKnown = rep.leaseNames(rec), rec.config.Links, true
 		e.Resolvers = rec.config.Resolvers
 	} else if rec.shared.shown.Owner == rec.owner { // an endpoint that outlives a bad label keeps its names
@@ -88,7 +89,7 @@ func (rep *reporter) showOutcome(rec *record, f facts, p plan) {
 		}
 		switch {
 		case rec.refused != nil:
-			e.Reason = rec.refused.Reason + " (the endpoint stays until the task ends)"
+			e.Reason, e.RejectCode = rec.refused.Reason+" (the endpoint stays until the task ends)", rec.refused.Code
 		case rep.agent.moved(rec):
 			e.Reason = "the new address applies when the task restarts"
 		case rep.c.renamed(rec):

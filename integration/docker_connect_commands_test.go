@@ -88,8 +88,13 @@ func (c dockerConsole) refusesToConnect(server dockerConsole) {
 	c.types("stellar docker connect proxy apart", 7, "enable_icc=false")
 	c.types("stellar docker connect a_b a-b", 7, "would both belong")
 	c.types("DOCKER_HOST=unix://"+server.daemon.socket()+" stellar docker connect proxy", 2, "another Docker daemon")
-	c.types("stellar docker connect proxy", 7, "nothing was connected", "typo")
-	c.types("docker rm -f typo; stellar docker connect proxy --dry-run", 0, "would be connected to the cluster (containers: app).")
+	c.types("serve capital proxy --label Stellar.io/Network=false; serve out proxy --label stellar.io/network=no", 0)
+	c.types("stellar docker connect proxy", 0, "typo gets no interface", "capital gets no interface: unknown key Stellar.io/Network")
+	for name, interfaces := range map[string]int{"app": 2, "typo": 1, "capital": 1, "out": 1} {
+		c.wantInterfaces(name, interfaces)
+	}
+	c.followsHint(server.types("stellar network set proxy --internal", 7, "cannot become internal"), "stellar docker disconnect")
+	c.types("docker rm -f typo capital out; stellar docker connect proxy --dry-run", 0, "would be connected to the cluster (containers: app).")
 	c.types(`test "$(stellar network ls -o name)" = default`, 0)
 	c.wantInterfaces("app", 1)
 
@@ -98,6 +103,10 @@ func (c dockerConsole) refusesToConnect(server dockerConsole) {
 	c.types("docker network rm vault; docker network create --internal vault", 0)
 	server.followsHint(c.types("stellar docker connect vault", 8, "closed to Docker"), "stellar network set")
 	c.types("stellar docker connect vault", 0)
+	c.types("serve leaky bridge --label stellar.io/network=vault", 0)
+	c.reports("recreate the container with --network none")
+	c.wantInterfaces("leaky", 1)
+	c.types("docker rm -f leaky", 0)
 	server.types("stellar network rm vault --yes", 0)
 	c.followsHint(c.reports("vault no longer exists"), "stellar docker connect")
 	c.types("stellar network inspect vault -o json", 0, `"internal": true`)

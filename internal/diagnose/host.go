@@ -234,7 +234,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	endpoints := p.Agent.Endpoints()
 	for _, e := range endpoints {
 		g.MACs[e.Address] = e.MAC
-		if e.State == agent.StateRejected || e.State == agent.StateRetrying {
+		if e.RejectCode != "" || e.State == agent.StateRetrying {
 			g.Unattached = append(g.Unattached, check.Unattached{Who: e.Key.String(), Name: e.Name, Reason: e.Reason, Code: e.RejectCode, Retrying: e.State == agent.StateRetrying})
 		}
 		for _, r := range publish.Ranges(e.Ports) {

@@ -110,6 +110,8 @@ func FixUnattached(code string) string {
 		return "recreate the container in a network that it may use: stellar network ls"
 	case "host-network":
 		return "recreate the container without the host's network"
+	case "internal":
+		return "recreate the container with --network none"
 	case "runtime":
 		return "recreate the container with the runtime runc or crun"
 	case "image-label", "image-unreadable":

@@ -28,6 +28,12 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
+	if c.Internal != nil && *c.Internal {
+		p.View(func(s *ipam.State) { err = refuseInternal(s, c.Name) })
+		if err != nil {
+			return api.NetworkDetail{}, err
+		}
+	}
 	var exitNotices []string
 	switch {
 	case c.Exit == nil:

@@ -230,3 +230,21 @@ func TestConnectListsNamesakes(t *testing.T) {
 		}
 	}
 }
+
+func TestConnectedNetworkCannotBecomeInternal(t *testing.T) {
+	t.Parallel()
+	b := newConnectBed(t, runningWeb)
+	b.serverHasShop(ipam.Placement{Services: "db"})
+	b.onServer(ipam.SetPlacement{Placement: ipam.Placement{Node: serverNode, Project: markerPrefix + "shop-default", Uses: connectionPrefix + "shop_default"}})
+	_, err := b.backend.SetNetwork(t.Context(), api.NetworkChange{Name: "shop-default", Internal: new(true)})
+	wantRefusal(t, err, "node server", "`stellar docker disconnect shop_default`")
+
+	up := api.ProjectSpec{Name: "shop", Join: true, Networks: []api.ProjectNetwork{{Name: "shop-default"}}}
+	_, err = b.backend.UpProject(t.Context(), up)
+	b.must(err)
+	up.Networks[0].Internal = true
+	b.must(b.backend.CheckProjects(t.Context(), []api.ProjectSpec{up})) // The project is down on the server.
+	b.serverRuns("shop-default", "shop-db-1", "db", ipam.LeaseNames{})
+	_, err = b.backend.UpProject(t.Context(), up)
+	wantRefusal(t, err, "node server", "stellar compose down")
+}

@@ -12,8 +12,9 @@ import (
 )
 
 // A marker is a placement without services, by which a node publishes that it has a Docker network in a Stellar network.
-// Unlike a new replicated field, a placement needs no upgrade of the other members. Markers serve two purposes:
+// Unlike a new replicated field, a placement needs no upgrade of the other members. Markers serve three purposes:
 //   - The other nodes learn which networks must refuse guests; see guests.go.
+//   - The other nodes learn which networks must not become internal; see internal.go.
 //   - A machine that takes the node's place inherits the placements, and connects the node's Docker networks that they list.
 
 const (
@@ -64,16 +65,24 @@ func markedDockerNetworks(own record.File) map[string]dockernet.Listed {
 	list := map[string]dockernet.Listed{}
 	for _, p := range own.Projects {
 		network, isMarker := strings.CutPrefix(p.Project, markerPrefix)
-		for _, entry := range p.Uses {
-			escaped, isManaged := strings.CutPrefix(entry, managedPrefix)
-			escaped, isConnected := strings.CutPrefix(escaped, connectionPrefix)
-			namesNetwork := isMarker && (isManaged || isConnected)
-			if name, err := url.QueryUnescape(escaped); namesNetwork && err == nil {
-				list[network] = dockernet.Listed{Name: name, Managed: isManaged}
-			}
+		if listed, found := markedDockerNetwork(p.Uses); isMarker && found {
+			list[network] = listed
 		}
 	}
 	return list
+}
+
+// markedDockerNetwork returns the Docker network that a marker's list Uses names.
+func markedDockerNetwork(uses []string) (listed dockernet.Listed, found bool) {
+	for _, entry := range uses {
+		escaped, isManaged := strings.CutPrefix(entry, managedPrefix)
+		escaped, isConnected := strings.CutPrefix(escaped, connectionPrefix)
+		namesNetwork := isManaged || isConnected
+		if name, err := url.QueryUnescape(escaped); namesNetwork && err == nil {
+			return dockernet.Listed{Name: name, Managed: isManaged}, true
+		}
+	}
+	return dockernet.Listed{}, false
 }
 
 // restoreConnections connects the Docker networks that the markers in this node's record list, and that this machine lacks.

@@ -135,10 +135,14 @@ func compareProject(plan Plan, c ipam.UpProject) (up api.ProjectUp, changed []ip
 func (p *Parts) prepareUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) (ipam.UpProject, error) {
 	var clusterRange netip.Prefix
 	var self ipam.Node
+	var refusal error
 	p.View(func(s *ipam.State) {
-		clusterRange = s.Default().Prefix
+		clusterRange, refusal = s.Default().Prefix, refuseInternalProject(s, c)
 		self, _ = s.Node(c.Node)
 	})
+	if refusal != nil {
+		return c, refusal
+	}
 	hosts := p.RangesInUse(ctx)
 	for _, want := range changed {
 		n := plan.network(want.Name)
