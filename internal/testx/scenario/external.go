@@ -75,6 +75,9 @@ func (w *World) externalEvent(r *rand.Rand) (e Event, ok bool) {
 		return e, false
 	}
 	e = Event{Kind: []Kind{ToggleExternalPort, ToggleExternalPort, Recreate}[r.IntN(3)], Container: first + r.IntN(len(w.Containers)-first)}
+	if w.Forward.Container == e.Container { // A removal would void the port's pin, which the model does not track.
+		e.Kind = ToggleExternalPort
+	}
 	e.Node = w.Containers[e.Container].Node
 	return e, w.Nodes[e.Node].Member && w.Fault.Kind == ""
 }
