@@ -176,7 +176,7 @@ test-rest: ci-deps ## What CI adds first: all other whole-node tests without a b
 	@./packaging/gotest.sh testname -count 1 -parallel $$((3 * $$(nproc))) -skip '$(FEATURES)' ./integration
 
 .PHONY: test-faults
-test-faults: ci-deps ## What CI adds then: three random clusters, an upgrade, the firewall recipes and the fast fault tests (testdata/README.md); MODE=routed or mixed: in that mode
+test-faults: ci-deps ## What CI adds then: the reachability matrix, three random clusters, an upgrade, the firewall recipes and the fast fault tests (testdata/README.md); MODE=routed or mixed: in that mode
 	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier faults
 
 # .github/workflows/nightly.yml runs these targets as parallel jobs.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"strconv"
@@ -25,12 +26,13 @@ type scenarioCluster struct {
 	world *scenario.World
 	build string // the agents' program; "": this version
 
-	internet   *internet
-	hosts      int // addresses given out
-	sites      []*scenarioSite
-	nodes      []*scenarioNode
-	containers []scenarioContainer
-	laptop     *laptop
+	internet     *internet
+	hosts        int // addresses given out
+	sites        []*scenarioSite
+	nodes        []*scenarioNode
+	containers   []scenarioContainer
+	laptop       *laptop
+	laptopPublic netip.Addr // its address outside the tunnel
 
 	exported   string // the routes that the infrastructure router has
 	backupFile string
@@ -41,14 +43,15 @@ type scenarioCluster struct {
 
 type scenarioNode struct {
 	*machine
-	hostNumber int          // on its switch
-	neighbor   *testx.NetNS // on its second link, if it has one
-	nerdctl    *nerdctlBed  // if it has that client
-	docker     *dockerd     // likewise
-	guest      netnsRef     // on the default bridge of its Docker, if that has one
-	firewalls  *firewalls   // once it has run ufw or iptables
-	project    *composeDir  // once it has run compose
-	runsTarget bool         // the target of its external service was started
+	hostNumber   int          // on its switch
+	neighbor     *testx.NetNS // on its second link, if it has one
+	nerdctl      *nerdctlBed  // if it has that client
+	docker       *dockerd     // likewise
+	guest        netnsRef     // on the default bridge of its Docker, if that has one
+	guestAddress netip.Addr
+	firewalls    *firewalls  // once it has run ufw or iptables
+	project      *composeDir // once it has run compose
+	runsTarget   bool        // the target of its external service was started
 }
 
 // buildSites builds the sites and starts agents that belong to no cluster yet.
@@ -152,7 +155,6 @@ func holdOwnFolders(t *testing.T) []string {
 // form types the commands that make the first world.
 func (c *scenarioCluster) form() {
 	w, first := c.world, c.nodes[0]
-	managed := w.Bridges && !w.ConnectsBridges
 	allowFrom := func(n scenario.Network) []string {
 		if n.AllowFrom == "none" { // That is the default.
 			return nil
@@ -173,7 +175,7 @@ func (c *scenarioCluster) form() {
 		if n.Project {
 			continue
 		}
-		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal), "--docker=" + strconv.FormatBool(managed), "--timeout", wait.Timeout.String()}, allowFrom(n)...)...)
+		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal), "--docker=" + strconv.FormatBool(n.Docker == scenario.Managed), "--timeout", wait.Timeout.String()}, allowFrom(n)...)...)
 	}
 	for _, g := range w.Grants {
 		c.changeGrant(first, "allow", g)
@@ -192,7 +194,10 @@ func (c *scenarioCluster) form() {
 		c.startContainers(node, w.Namesake())
 	}
 	if w.Forward.Open {
-		c.changeForward(first, w)
+		c.changeForward(first, w, w.Forward)
+	}
+	for _, f := range w.FixedForwards {
+		c.changeForward(first, w, f)
 	}
 	if w.Namesake() >= 0 {
 		c.startContainer(w.Namesake())
@@ -243,18 +248,21 @@ func (c *scenarioCluster) changeGrant(server *scenarioNode, verb string, g scena
 	server.cli(args...)
 }
 
-// changeForward adds or removes the forwarded port, or changes its allow-list, as w has it.
-func (c *scenarioCluster) changeForward(server *scenarioNode, w *scenario.World) {
-	f := w.Forward
+// changeForward adds or removes a forwarded port of w, or changes its allow-list.
+func (c *scenarioCluster) changeForward(server *scenarioNode, w *scenario.World, f scenario.Forward) {
 	port, node := map[scenario.PortKind]string{
-		scenario.PortUDP: "%d/udp", scenario.PortRange: "%d-" + strconv.Itoa(scenario.SecondPort), scenario.PortPrivate: "private:%d", scenario.PortLoopback: "127.0.0.1:%d",
+		scenario.PortUDP: "%d/udp", scenario.PortRange: "%d-" + strconv.Itoa(f.Port+1), scenario.PortPrivate: "private:%d", scenario.PortLoopback: "127.0.0.1:%d",
 	}[f.Kind], "--node="+w.Nodes[f.Node].Name
-	port = fmt.Sprintf(cmp.Or(port, "%d"), scenario.FirstPort)
+	port = fmt.Sprintf(cmp.Or(port, "%d"), f.Port)
 	if !f.Open {
 		server.cli("port", "rm", port, node, "--timeout", wait.Timeout.String())
 		return
 	}
-	args := []string{port, w.ForwardedName(), "--network", w.Networks[f.Network].Name, node}
+	target := w.ForwardedName(f)
+	if f.Port != scenario.FirstPort {
+		target += fmt.Sprint(":", scenario.FirstPort)
+	}
+	args := []string{port, target, "--network", w.Networks[f.Network].Name, node}
 	if w.IsExternal(f.Container) {
 		args = append(args, "--masquerade")
 	}
@@ -269,7 +277,9 @@ func laptopName(w *scenario.World) string { return fmt.Sprint("laptop", w.Laptop
 
 func (c *scenarioCluster) addLaptop(w *scenario.World) {
 	host, via := testx.NewNetNS(c.t), w.Laptop.Via
-	c.internet.connect(host, "eth0", c.newHost())
+	number := c.newHost()
+	c.internet.connect(host, "eth0", number)
+	c.laptopPublic = netip.MustParseAddr(fmt.Sprint("192.0.2.", number))
 	host.Run(c.t, "ip", "link", "set", "eth0", "gso_max_segs", "1")
 	args := []string{"client", "add", laptopName(w), "--via", w.Nodes[via].Name}
 	if w.Kind(via) == scenario.Cloud {

@@ -90,7 +90,7 @@ func settingsOf(c scenario.Container) (labels map[string]string, ports []string)
 	}
 	switch {
 	case c.Publish == "":
-	case c.Client == scenario.Ctr || c.Client == scenario.NerdctlLabel || c.Client == scenario.Docker || c.Publish == scenario.PortPrivate:
+	case slices.Contains([]scenario.Client{scenario.Ctr, scenario.NerdctlLabel, scenario.Docker, scenario.DockerPlain}, c.Client) || c.Publish == scenario.PortPrivate:
 		labels["stellar.io/publish"] = publishValue(c)
 	default:
 		ports = []string{publishValue(c)}
@@ -110,6 +110,9 @@ func (c *scenarioCluster) startContainer(i int) {
 	command := append([]string{"/bin/probe"}, respondArgs(container.Name)...)
 	if container.Client != scenario.NerdctlCNI && container.Client != scenario.DockerBridge {
 		labels["stellar.io/network"], networks = strings.Join(networks, ","), []string{"none"}
+	}
+	if container.Client == scenario.DockerPlain {
+		networks = []string{"bridge"}
 	}
 	switch container.Client {
 	case scenario.Compose:
@@ -208,7 +211,7 @@ func (c *scenarioCluster) findContainer(w *scenario.World, i int) {
 		found.pid = m.pid(container.Name)
 	}
 	found.netns = c.netnsAt(fmt.Sprintf("/proc/%d/ns/net", found.pid))
-	if container.Client == scenario.DockerBridge {
+	if container.Client == scenario.DockerBridge || container.Client == scenario.DockerPlain {
 		c.findOnBridges(w, i)
 		return
 	}

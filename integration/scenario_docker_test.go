@@ -35,8 +35,13 @@ func (c *scenarioCluster) startGuest(node int) {
 	if c.world.HasBridges(node) {
 		m := c.nodes[node]
 		m.docker.docker("rm", "--force", guestName)
-		m.docker.docker(append([]string{"run", "-d", "--log-driver", "none", "--name", guestName, testx.ProbeName, "/bin/probe"}, respondArgs(guestName)...)...)
+		publish := fmt.Sprintf("--publish=0.0.0.0:%d:%d", scenario.GuestPort, scenario.FirstPort)
+		run := []string{"run", "-d", "--log-driver", "none", "--name", guestName, publish, publish + "/udp", testx.ProbeName, "/bin/probe"}
+		m.docker.docker(append(run, respondArgs(c.world.DescribeSource(scenario.Source{Kind: scenario.FromGuest, Index: node}))...)...)
 		m.guest = c.netnsAt(fmt.Sprintf("/proc/%d/ns/net", m.pid(guestName)))
+		addresses, err := m.guest.addresses(netip.Addr.Is4)
+		c.must(err)
+		m.guestAddress = addresses[0]
 	}
 }
 
@@ -45,15 +50,15 @@ func connectedSubnet(network int) netip.Prefix {
 	return netip.MustParsePrefix(fmt.Sprintf("10.99.%d.0/24", network))
 }
 
-// createNetworks creates the operator's networks in a node's Docker, if the scenario connects them. It returns their names.
+// createNetworks creates the networks in a node's Docker that the scenario connects. It returns their names.
 func (c *scenarioCluster) createNetworks(node int) (names []string) {
 	w, m := c.world, c.nodes[node]
-	if !w.ConnectsBridges || !w.HasBridges(node) {
+	if !w.HasBridges(node) {
 		return nil
 	}
 	existing := strings.Fields(m.docker.docker("network", "ls", "--format", "{{.Name}}")) // The node may have been a member before.
 	for i, n := range w.Networks {
-		if i == 0 || n.Project {
+		if n.Docker != scenario.Connected {
 			continue
 		}
 		if !slices.Contains(existing, n.Name) {
@@ -78,6 +83,7 @@ func (c *scenarioCluster) connectNetworks(node int) {
 func (c *scenarioCluster) findOnBridges(w *scenario.World, i int) {
 	container, found := w.Containers[i], &c.containers[i]
 	m, names := c.nodes[container.Node], w.NetworkNames(container)
+	hasSecondInterface := w.InConnectedNetworks(i) || container.Client == scenario.DockerPlain
 	m.eventually(container.Name+" has its endpoints", func() error {
 		addrs, err := found.netns.addresses(netip.Addr.Is4)
 		if err != nil {
@@ -91,15 +97,18 @@ func (c *scenarioCluster) findOnBridges(w *scenario.World, i int) {
 				continue
 			}
 			network, dockerIndex := container.Networks[at], slices.Index(addrs, e.DockerAddress)
-			if w.ConnectsBridges && slices.Contains(addrs, e.Address) {
+			if hasSecondInterface && slices.Contains(addrs, e.Address) {
 				dockerIndex = slices.IndexFunc(addrs, connectedSubnet(network).Contains)
+				if container.Client == scenario.DockerPlain {
+					dockerIndex = slices.IndexFunc(addrs, func(a netip.Addr) bool { return a != e.Address })
+				}
 			}
 			if dockerIndex >= 0 {
 				leases[network], own[network] = e.Address, addrs[dockerIndex]
 			}
 		}
 		wantAddresses := len(names)
-		if w.ConnectsBridges {
+		if hasSecondInterface {
 			wantAddresses *= 2
 		}
 		if len(leases) != len(names) || len(addrs) != wantAddresses {

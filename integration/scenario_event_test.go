@@ -136,7 +136,7 @@ func (c *scenarioCluster) administer(e scenario.Event, next *scenario.World) {
 	case scenario.ToggleIPv6:
 		c.switchIPv6(server, next.IPv6)
 	case scenario.ToggleForward, scenario.SetAllowList:
-		c.changeForward(server, next)
+		c.changeForward(server, next, next.Forward)
 	case scenario.ToggleExit:
 		c.changeExit(server, next)
 	case scenario.AddLaptop:

@@ -20,22 +20,6 @@ func (c *scenarioCluster) changeExit(server *scenarioNode, w *scenario.World) {
 	server.cli("network", "set", w.Networks[w.Exit.Network].Name, "--exit", node, "--timeout", wait.Timeout.String())
 }
 
-// internetReply returns the start of the reply of the server on the internet. The client's address follows it.
-func internetReply(p scenario.Path) string { return fmt.Sprintf("internet %d ", p.Port) }
-
-// seenByInternet returns the source address that the server on the internet sees on a path, followed by a colon.
-// It returns "" if the model leaves that address open.
-func (o *observation) seenByInternet(p scenario.Path) string {
-	node := o.world.NodeOf(p.From)
-	switch {
-	case p.IPv6:
-		return ""
-	case o.world.LeavesByExit(p):
-		node = scenario.ExitNode
-	}
-	return hostOf(o.hostAddress(node, scenario.AtPublic, false))
-}
-
 // exitInvariants returns the probes that must never arrive from their own node's address during an event.
 func exitInvariants(before, now *observation, e scenario.Event) (out []expectation) {
 	w := before.world
@@ -48,7 +32,7 @@ func exitInvariants(before, now *observation, e scenario.Event) (out []expectati
 			// A blocked request is correct here, so the error does not matter.
 			reply, _ := now.sources[p.From].exchange(p.Proto, now.target(p), "?", 300*time.Millisecond)
 			for _, o := range []*observation{before, now} {
-				if strings.HasPrefix(reply, internetReply(p)+hostOf(o.hostAddress(node, scenario.AtPublic, false))) {
+				if strings.HasPrefix(reply, fmt.Sprintf("%s %d %s:", w.TargetName(p), p.Port, o.hostAddress(node, scenario.AtPublic, false))) {
 					return fmt.Errorf("the server answers %q", strings.TrimSpace(reply))
 				}
 			}

@@ -61,13 +61,3 @@ func (c *scenarioCluster) removeExternal(i int) {
 	service := c.world.Containers[i]
 	c.nodes[service.Node].cli("service", "rm", service.Name, "--yes", "--timeout", wait.Timeout.String())
 }
-
-// seenByTarget returns the source address that an external service's target sees for every client: the node's address
-// on the device's LAN, or the service's own address for a program of the host.
-func (o *observation) seenByTarget(i int) netip.Addr {
-	service := o.world.Containers[i]
-	if service.Target == scenario.Device {
-		return o.hostAddress(service.Node, scenario.AtSecondLink, false)
-	}
-	return o.addresses[scenario.Endpoint{Container: i, Network: service.Networks[0]}]
-}

@@ -86,7 +86,7 @@ func (c *scenarioCluster) addressesIPv6() (out []expectation) {
 			continue
 		}
 		found := c.containers[i]
-		onManagedBridge := container.Client == scenario.DockerBridge && !w.ConnectsBridges
+		onManagedBridge := container.Client == scenario.DockerBridge && !w.InConnectedNetworks(i)
 		var want []netip.Addr
 		for _, address := range found.addresses {
 			if w.IPv6 && !onManagedBridge {

@@ -8,7 +8,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -118,147 +118,38 @@ func (r netnsRef) exchangeWithSends(sends int, proto string, to netip.AddrPort, 
 	}
 }
 
-// observation is where the parts of a world are at one moment. It does not change, so probes can
-// use it while an event happens.
-type observation struct {
-	world       *scenario.World
-	sources     map[scenario.Source]netnsRef
-	addresses   map[scenario.Endpoint]netip.Addr
-	onInterface map[scenario.Endpoint]netip.Addr // see scenarioContainer
-	hosts       []map[scenario.Address]string
-	hostsIPv6   []map[scenario.Address]string
-	laptopDNS   netip.Addr
+// reaches returns an error unless the right port of the right destination answers in full, and sees the given origin.
+func (o *observation) reaches(p scenario.Path, origin scenario.Origin, timeout time.Duration) error {
+	return o.reachesWithSends(maxSends, p, origin, timeout)
 }
 
-// observe also gives the stranger its routes, by the links that it has to nodes.
-func (c *scenarioCluster) observe() *observation {
-	w, router := c.world, c.internet.lan.Outside
-	o := &observation{world: w, addresses: map[scenario.Endpoint]netip.Addr{scenario.Outside: netip.MustParseAddr(outsideAddress)}}
-	o.sources = map[scenario.Source]netnsRef{{Kind: scenario.FromInternet}: c.netnsAt(router.Path)}
-	o.onInterface = map[scenario.Endpoint]netip.Addr{}
-	var routes []string
-	for i, container := range w.Containers {
-		found, node := c.containers[i], container.Node
-		o.sources[scenario.Source{Kind: scenario.FromContainer, Index: i}] = found.netns
-		for network, address := range found.addresses {
-			o.addresses[scenario.Endpoint{Container: i, Network: network}] = address
-			own, bridged := found.onInterface[network]
-			if bridged {
-				o.onInterface[scenario.Endpoint{Container: i, Network: network}] = own
-			}
-			if w.On(node) && w.Kind(node) == scenario.Public {
-				if bridged && !w.ConnectsBridges {
-					routes = append(routes, fmt.Sprintf("route replace %s via %s dev %s onlink table 7", own, c.publicAddress(w, node), c.nodes[node].port))
-				}
-				routes = append(routes, fmt.Sprintf("route replace %s via %s dev %s onlink table 7", address, c.publicAddress(w, node), c.nodes[node].port))
-				if w.Sites[w.Nodes[node].Site].IPv6 {
-					routes = append(routes, fmt.Sprintf("route replace %s via fe80::2 dev %s table 7", ipv6Of(address), c.nodes[node].port))
-				}
-			}
-		}
-	}
-	router.Run(c.t, "ip", "-batch", writeConfig(c.t, strings.Join(routes, "\n")))
-	for i, m := range c.nodes {
-		o.sources[scenario.Source{Kind: scenario.FromHost, Index: i}] = c.netnsAt(m.host.Path)
-		o.sources[scenario.Source{Kind: scenario.FromGuest, Index: i}] = m.guest
-		if m.neighbor != nil {
-			o.sources[scenario.Source{Kind: scenario.FromNeighbor, Index: i}] = c.netnsAt(m.neighbor.Path)
-		}
-		o.hosts = append(o.hosts, map[scenario.Address]string{
-			scenario.AtLAN: c.lanAddress(w, i), scenario.AtPublic: c.publicAddress(w, i), scenario.AtSecondLink: secondAddress(i),
-			scenario.AtLoopback: "127.0.0.1", scenario.AtInternet: routerAddress,
-		})
-		o.hostsIPv6 = append(o.hostsIPv6, map[scenario.Address]string{
-			scenario.AtLAN: c.globalAddress(w, i), scenario.AtPublic: c.globalAddress(w, i), scenario.AtSecondLink: secondAddressIPv6(i),
-			scenario.AtLoopback: "::1", scenario.AtInternet: routerAddressIPv6,
-		})
-	}
-	if c.laptop != nil {
-		o.sources[scenario.Source{Kind: scenario.FromLaptop, Index: w.Laptop.ID}] = c.netnsAt(c.laptop.host.Path)
-		o.laptopDNS = netip.MustParseAddr(c.laptop.dns)
-	}
-	return o
-}
-
-// address returns the address by which a source knows an endpoint.
-func (o *observation) address(from scenario.Source, e scenario.Endpoint, ipv6 bool) netip.Addr {
-	switch {
-	case ipv6:
-		return ipv6Of(o.addresses[e])
-	case o.world.OnOneBridge(from, e):
-		return o.onInterface[e]
-	}
-	return o.addresses[e]
-}
-
-func (o *observation) hostAddress(node int, at scenario.Address, ipv6 bool) netip.Addr {
-	if ipv6 {
-		return netip.MustParseAddr(o.hostsIPv6[node][at])
-	}
-	return netip.MustParseAddr(o.hosts[node][at])
-}
-
-func (o *observation) target(p scenario.Path) netip.AddrPort {
-	e := scenario.Endpoint{Container: p.To, Network: p.Network}
-	addr := o.address(p.From, e, p.IPv6)
-	own, bridged := o.onInterface[e]
-	if managed := bridged && !o.world.ConnectsBridges; managed && p.Port == scenario.SecondPort { // as if it had announced that address
-		addr = own
-	}
-	if p.At != scenario.AtContainer {
-		addr = o.hostAddress(o.world.Host(p), p.At, p.IPv6)
-	}
-	return netip.AddrPortFrom(addr, uint16(p.Port))
-}
-
-// hostOf returns the start of addr with a port.
-func hostOf(addr netip.Addr) string {
-	return strings.TrimSuffix(netip.AddrPortFrom(addr, 0).String(), "0")
-}
-
-// reaches returns an error unless the right port of the right container answers in full, and sees
-// another container and the stranger under their own addresses. The target of an external service sees seenByTarget.
-func (o *observation) reaches(p scenario.Path, timeout time.Duration) error {
-	return o.reachesWithSends(maxSends, p, timeout)
-}
-
-func (o *observation) reachesWithSends(sends int, p scenario.Path, timeout time.Duration) error {
+func (o *observation) reachesWithSends(sends int, p scenario.Path, origin scenario.Origin, timeout time.Duration) error {
 	request := map[string]string{"udp": "?"}[p.Proto]
 	reply, err := o.sources[p.From].exchangeWithSends(sends, p.Proto, o.target(p), request, timeout)
 	if err != nil {
 		return fmt.Errorf("after %d bytes: %w", len(reply), err)
 	}
-	container := o.world.Containers[p.To]
-	want := fmt.Sprintf("%s %d ", container.Name, scenario.FirstPort+p.Port-container.HostPort)
-	switch {
-	case p.Forwarded:
-		want = container.Name + " " + strconv.Itoa(p.Port) + " "
-	case p.At == scenario.AtInternet:
-		want = internetReply(p) + o.seenByInternet(p)
-	case p.At == scenario.AtContainer:
-		want = container.Name + " " + strconv.Itoa(p.Port) + " "
-		if p.From.Kind == scenario.FromContainer && !o.world.SeesGateway(p) {
-			want += hostOf(o.address(scenario.Source{Kind: scenario.FromContainer, Index: p.To}, scenario.Endpoint{Container: p.From.Index, Network: o.world.SourceNetwork(p)}, p.IPv6))
-		}
-	}
-	if p.From.Kind == scenario.FromInternet && !o.world.SeesGateway(p) {
-		want += hostOf(o.hostAddress(0, scenario.AtInternet, p.IPv6))
-	}
-	if p.At != scenario.AtInternet && o.world.IsExternal(p.To) {
-		want = fmt.Sprintf("%s %d %s", container.Name, p.Port, hostOf(o.seenByTarget(p.To)))
-	}
-	if !strings.HasPrefix(reply, want) || p.Proto == "tcp" && len(reply) != largeReply {
+	want := fmt.Sprintf("%s %d ", o.world.TargetName(p), o.world.TargetPort(p))
+	client, isTarget := strings.CutPrefix(strings.TrimSpace(reply), want)
+	seen, err := netip.ParseAddrPort(client)
+	if !isTarget || err != nil || p.Proto == "tcp" && len(reply) != largeReply {
 		return fmt.Errorf("%s answers %q in %d bytes, want %q", o.target(p), strings.TrimSpace(reply), len(reply), want)
+	}
+	if origin == (scenario.Origin{}) {
+		return nil
+	}
+	if addresses := o.originAddresses(origin, p.IPv6); !slices.Contains(addresses, seen.Addr()) {
+		return fmt.Errorf("%s sees the source %s, want the %s of %s, %v", o.target(p), seen.Addr(), origin.At, o.world.DescribeSource(origin.Of), addresses)
 	}
 	return nil
 }
 
 // reachesRedialing is reaches for a UDP path, but takes a new socket if the first datagram is lost.
-func (o *observation) reachesRedialing(p scenario.Path, timeout time.Duration) error {
-	if err := o.reachesWithSends(1, p, resendInterval); !errors.Is(err, os.ErrDeadlineExceeded) {
+func (o *observation) reachesRedialing(p scenario.Path, origin scenario.Origin, timeout time.Duration) error {
+	if err := o.reachesWithSends(1, p, origin, resendInterval); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
-	return o.reachesWithSends(maxSends-1, p, timeout)
+	return o.reachesWithSends(maxSends-1, p, origin, timeout)
 }
 
 // isClosed returns an error if a path answers. A datagram carries tag, by which a responder also

@@ -161,7 +161,11 @@ func (c *scenarioCluster) loadFirewall(node int) {
 	m, n, rules := c.nodes[node], c.world.Nodes[node], ""
 	if c.world.HasBridges(node) { // Docker writes its rules only when it starts
 		m.stopDocker()
-		defer m.docker.start(m.node, "--live-restore")
+		flags := []string{"--live-restore"}
+		if n.MovesDocker0 {
+			flags = append(flags, "--bip=10.98.0.1/24")
+		}
+		defer m.docker.start(m.node, flags...)
 	}
 	if n.Shaper {
 		defer m.host.Run(c.t, "nft", dropInvalidTable)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -41,6 +42,10 @@ func (x expectation) run() error {
 // leakTag marks the datagrams that must not arrive during a step.
 func leakTag(step int) string { return fmt.Sprintf("step %d: ", step) }
 
+func (o *observation) mustWork(p scenario.Path) expectation {
+	return expectation{text: "allowed: " + o.world.DescribePath(p), probe: func() error { return o.reaches(p, o.world.Expect(p).Origin, 2*time.Second) }}
+}
+
 func (o *observation) mustStayClosed(p scenario.Path, step int) expectation {
 	text := o.world.DescribePath(p)
 	return expectation{text: "never: " + text, always: true, probe: func() error { return o.isClosed(p, "!"+leakTag(step)+text) }}
@@ -65,7 +70,11 @@ func invariants(before, now *observation, next *scenario.World, e scenario.Event
 			if w.MayChangeSource(e, p) {
 				reaches = now.reachesRedialing
 			}
-			x = expectation{text: "uninterrupted: " + w.DescribePath(p), probe: func() error { return reaches(p, 10*time.Second) }}
+			origin := w.Expect(p).Origin
+			if origin != next.Expect(p).Origin || w.MayMoveOrigin(e, origin) {
+				origin = scenario.Origin{}
+			}
+			x = expectation{text: "uninterrupted: " + w.DescribePath(p), probe: func() error { return reaches(p, origin, 10*time.Second) }}
 		default:
 			continue
 		}
@@ -161,7 +170,7 @@ func (c *scenarioCluster) verify(before, now *observation, e scenario.Event, ste
 	for _, p := range w.Paths() {
 		switch verdict := w.Reach(p); {
 		case verdict == scenario.Allowed:
-			list = append(list, expectation{text: "allowed: " + w.DescribePath(p), probe: func() error { return now.reaches(p, 2*time.Second) }})
+			list = append(list, now.mustWork(p))
 		case verdict != scenario.Forbidden:
 		case before == nil || staysForbidden(before.world, w, e, p):
 			list = append(list, now.mustStayClosed(p, step))
@@ -261,8 +270,10 @@ func (c *scenarioCluster) converge(pending []expectation) {
 	}
 }
 
-func probeAll(list []expectation) []error {
-	errs, slots := make([]error, len(list)), make(chan struct{}, 128)
+func probeAll(list []expectation) []error { return probeInParallel(list, 128) }
+
+func probeInParallel(list []expectation, limit int) []error {
+	errs, slots := make([]error, len(list)), make(chan struct{}, limit)
 	var probes sync.WaitGroup
 	for i, x := range list {
 		slots <- struct{}{}
@@ -292,7 +303,7 @@ func (c *scenarioCluster) awaitEncryption(now *observation) {
 	var list []expectation
 	for _, p := range now.world.Paths() {
 		if p.At == scenario.AtContainer && p.Proto == "udp" && now.world.Reach(p) == scenario.Allowed {
-			list = append(list, expectation{text: "encrypted: " + now.world.DescribePath(p), probe: func() error { return now.reaches(p, 2*time.Second) }})
+			list = append(list, now.mustWork(p))
 		}
 	}
 	wait.Until(c.t, "no switch sees plain text", func() error {
@@ -340,12 +351,20 @@ func (c *scenarioCluster) wantNoLeaks(now *observation, step int) {
 		if !now.world.On(container.Node) {
 			continue
 		}
-		received, err := c.containers[i].netns.exchange("tcp", controlAddress, "received\n", wait.Timeout)
-		c.must(err)
-		for line := range strings.Lines(received) {
-			if strings.HasPrefix(line, leakTag(step)) {
-				c.differ(fmt.Errorf("%s has received a forbidden datagram: %s", container.Name, line))
-			}
+		for _, leak := range c.leaks(c.containers[i].netns, controlAddress, step) {
+			c.differ(fmt.Errorf("%s has received a forbidden datagram: %s", container.Name, leak))
 		}
 	}
+}
+
+// leaks returns the texts of a step's forbidden datagrams that a responder has received.
+func (c *scenarioCluster) leaks(responder netnsRef, control netip.AddrPort, step int) (texts []string) {
+	received, err := responder.exchange("tcp", control, "received\n", wait.Timeout)
+	c.must(err)
+	for line := range strings.SplitSeq(received, "\n") {
+		if text, ok := strings.CutPrefix(line, leakTag(step)); ok {
+			texts = append(texts, text)
+		}
+	}
+	return texts
 }

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -18,6 +20,9 @@ const replySize = 6000
 // controlAddress is where the responder accepts commands, one per connection. "lookup NAME" and "lookup6 NAME" resolve
 // a name with the container's resolver. "received" returns the unexpected datagrams since the previous such command.
 const controlAddress = "127.0.0.1:7099"
+
+// envControl replaces controlAddress, so that two responders can share a network namespace.
+const envControl = "PROBE_CONTROL"
 
 // responder answers TCP and UDP of both families with its name, the port and the client's address.
 type responder struct {
@@ -44,7 +49,7 @@ func respond(name string, ports []string) error {
 			go func() { failed <- r.answerUDP(conn, f, port) }()
 		}
 	}
-	control, err := net.Listen("tcp4", controlAddress)
+	control, err := net.Listen("tcp4", cmp.Or(os.Getenv(envControl), controlAddress))
 	if err != nil {
 		return err
 	}

@@ -34,25 +34,19 @@ func (w *World) addAllowList(r *rand.Rand) bool {
 func (w *World) allowListEvent(r *rand.Rand) (e Event, ok bool) {
 	others := slices.DeleteFunc([]AllowList{NoList, OnlyStranger, OnlyPrivate, Nobody}, func(l AllowList) bool { return l == w.Forward.Clients })
 	e = Event{Kind: SetAllowList, Clients: others[r.IntN(len(others))]}
-	works := w.Forward.Open && w.Fault.Kind == "" && w.mayForward()
+	works := w.Forward.Open && w.Fault.Kind == "" && w.mayForward(w.Forward)
 	return e, r.IntN(100) < 25 && works
 }
 
-// listAdmits reports whether the allow-list of f lets a path pass. The list does not apply to the listening node, and
-// to those of its containers that connect from an address of the cluster.
-func (w *World) listAdmits(p Path, f Forward) bool {
-	local := w.NodeOf(p.From) == f.Node
-	hasDockerAddress := p.From.Kind == FromContainer && w.InConnectedNetworks(p.From.Index)
-	if local && p.From.Kind != FromNeighbor && !hasDockerAddress {
-		return true
-	}
-	switch f.Clients {
+// listAdmits reports whether an allow-list admits a client's IPv4 address.
+func (w *World) listAdmits(l AllowList, client Origin) bool {
+	switch l {
 	case OnlyStranger:
-		return p.From.Kind == FromInternet
-	case OnlyPrivate: // A container on another node connects from that node's address.
-		return local || p.At == AtLAN && w.Kind(f.Node) == Home
+		return client.Of.Kind == FromInternet
+	case OnlyPrivate:
+		return w.isPrivate(client, false)
 	}
-	return f.Clients == NoList
+	return l == NoList
 }
 
 // widerThan reports whether l admits a client that other does not.

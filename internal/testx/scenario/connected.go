@@ -1,5 +1,7 @@
 package scenario
 
+import "slices"
+
 // ConnectedSeeds are the fixed seeds for GenerateConnected. TestConnectedSeedsCoverEverything lists what they contain.
 var ConnectedSeeds = []uint64{587, 740, 1268, 39}
 
@@ -26,17 +28,66 @@ func GenerateConnected(seed uint64, events int) Scenario {
 	return s
 }
 
-// InConnectedNetworks reports whether a container has Stellar's interfaces in addition to its Docker interfaces.
+// InConnectedNetworks reports whether a container is in connected Docker networks.
 func (w *World) InConnectedNetworks(container int) bool {
-	return w.ConnectsBridges && w.Containers[container].Client == DockerBridge
+	c := w.Containers[container]
+	return c.Client == DockerBridge && w.Networks[c.Networks[0]].Docker == Connected
 }
 
-// leavesByDocker reports whether the source container sends the path's packets by Docker's default route, because none
-// of its Stellar interfaces leads to the destination network. The rules under "Docker's other containers" in
-// security.md then apply.
-func (w *World) leavesByDocker(p Path, s Settings) bool {
-	if p.IPv6 || p.From.Kind != FromContainer || !w.InConnectedNetworks(p.From.Index) {
+func (w *World) inManagedNetworks(s Source) bool {
+	return w.Bridged(s) && !w.InConnectedNetworks(s.Index)
+}
+
+// hasSecondInterface reports whether a source has Stellar's interfaces in addition to Docker's, which have its default route.
+func (w *World) hasSecondInterface(s Source) bool {
+	return s.Kind == FromContainer && (w.InConnectedNetworks(s.Index) || w.Containers[s.Index].Client == DockerPlain)
+}
+
+// isInManagedSubnet reports whether an address is in the subnet of a managed network of a node's Docker.
+func (w *World) isInManagedSubnet(o Origin, node int) bool {
+	if o.At != AtContainer || !w.HasBridges(node) {
 		return false
 	}
-	return !w.internal(p.From) && w.via(p.From, p.Network, s) < 0
+	network := w.Networks[o.Network]
+	return network.Docker == Managed && !network.Internal
+}
+
+// overlapsCluster reports whether a source's Docker address is on docker0 and inside the cluster's range. No
+// --allow-from admits such an address.
+func (w *World) overlapsCluster(s Source) bool {
+	onDocker0 := s.Kind == FromGuest || w.Containers[s.Index].Client == DockerPlain
+	return onDocker0 && !w.Nodes[w.NodeOf(s)].MovesDocker0
+}
+
+// isOwnBridge reports whether a path leads to the gateway of one of the sender's Docker networks.
+func (w *World) isOwnBridge(p Path) bool {
+	return p.At == AtBridge && w.Host(p) == w.NodeOf(p.From) && slices.Contains(w.networksOf(p.From), p.Network)
+}
+
+// routesByStellar reports whether a container with a second interface sends a path's packets through that interface.
+func (w *World) routesByStellar(p Path, s Settings) bool {
+	inClusterRange := p.At == AtContainer || p.At == AtCluster || p.At == AtBridge && w.Networks[p.Network].Docker == Managed
+	switch {
+	case p.IPv6:
+		return true
+	case p.At == AtLinkLocal: // That address is the gateway, except for `default` in mode bridge (internals/containers.md).
+		return w.Nodes[w.NodeOf(p.From)].Mode != "bridge" || !slices.Equal(w.networksOf(p.From), []int{0})
+	case !inClusterRange:
+		return false
+	}
+	// The container has routes to its networks, and to those with a grant in either direction. The range of `default`
+	// includes the ranges of the other networks.
+	own := w.networksOf(p.From)
+	hasRoute := func(to int) bool {
+		return slices.Contains(own, to) || slices.ContainsFunc(s.Grants, func(g Grant) bool {
+			return g.To == to && slices.Contains(own, g.From) || g.From == to && slices.Contains(own, g.To)
+		})
+	}
+	return hasRoute(p.Network) || hasRoute(0)
+}
+
+// leavesByDocker reports whether a container with a second interface sends a path's packets by Docker's default route.
+// It is then outside the cluster, as a guest is.
+func (w *World) leavesByDocker(p Path, s Settings) bool {
+	return w.hasSecondInterface(p.From) && !w.internal(p.From) && !w.routesByStellar(p, s)
 }

@@ -239,7 +239,7 @@ func (w *World) MayOpen(e Event, p Path) bool {
 		backup := w.clone()
 		backup.Grants, backup.Laptop, backup.IPv6 = w.Backup.Grants, w.Backup.Laptop, w.IPv6 || w.Backup.IPv6
 		backup.Forward.Open, backup.Forward.Clients = w.Backup.Forward.Open, w.Backup.Forward.Clients
-		return w.permits(p, backup) != Forbidden || w.reroutes(e, p)
+		return w.permits(p, backup).Verdict != Forbidden || w.reroutes(e, p)
 	}
 	return false
 }
@@ -314,6 +314,12 @@ func (w *World) MayChangeSource(e Event, p Path) bool {
 		return false
 	}
 	return p.From.Kind == FromHost && p.At == AtContainer && w.insideSite(p) && w.NodeOf(p.From) != w.Containers[p.To].Node
+}
+
+// MayMoveOrigin reports whether an event may change an origin's address, or the path that selects it, for a while.
+func (w *World) MayMoveOrigin(e Event, o Origin) bool {
+	mayChangePaths := len(w.disturbed(e)) > 0 || e.Kind == Restore || e.Kind == RestoreElsewhere
+	return o.Of.Kind == FromHost && mayChangePaths
 }
 
 // insideSite reports whether a path stays within one site, without using the internet.

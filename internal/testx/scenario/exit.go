@@ -91,6 +91,25 @@ func (w *World) MayUseExit(p Path) bool {
 	return w.usesExit(p.From, w.Settings) && w.toPublicAddress(p)
 }
 
+// takesExit reports whether a path leads through the exit. The addresses of the exit node and of the LAN keep their
+// usual routes (internals/kernel.md, "Exits").
+func (w *World) takesExit(p Path, s Settings) bool {
+	if !w.usesExit(p.From, s) {
+		return false
+	}
+	from, to := w.NodeOf(p.From), w.Host(p)
+	switch p.At {
+	case AtInternet:
+		return true
+	case AtPublic:
+		return to != ExitNode
+	case AtLAN:
+		onOneSwitch := w.Kind(to) != Routed || from%2 == to%2
+		return w.SameSite(from, to) && w.Kind(to) != Home && !(p.IPv6 && onOneSwitch)
+	}
+	return false
+}
+
 // exitIsUp reports whether the tunnel from a path's source to ExitNode works, and that node reaches the internet.
 func (w *World) exitIsUp(p Path) bool {
 	return w.linked(w.NodeOf(p.From), ExitNode) && !w.suffers(ExitNode, LineDown, BlockUDP)
@@ -102,19 +121,6 @@ func (w *World) exitIsUp(p Path) bool {
 func (w *World) resolverIsBehindDeadExit(from Source) bool {
 	query := Path{From: from, At: AtInternet}
 	return w.Bridged(from) && w.MayUseExit(query) && !w.exitIsUp(query)
-}
-
-// restrictByExit returns the verdict for a path that the other rules allow. The exit carries no IPv6.
-func (w *World) restrictByExit(p Path) Verdict {
-	switch {
-	case !w.MayUseExit(p):
-		return Allowed
-	case p.IPv6 && w.LeavesByExit(p):
-		return Forbidden
-	case p.IPv6 || !w.exitIsUp(p):
-		return Unspecified
-	}
-	return Allowed
 }
 
 // mayInterruptExit reports whether an event may interrupt a path because the path passes ExitNode before or after it.

@@ -5,11 +5,12 @@ import (
 	"slices"
 )
 
-// Forward is a port created by `stellar port add` (forwarded-ports.md). It forwards FirstPort on its node to FirstPort
-// in its container, and also SecondPort if it is a range. An empty Kind means that the scenario has no forwarded port.
+// Forward is a port created by `stellar port add` (forwarded-ports.md). It forwards Port on its node to FirstPort
+// in its container, and the next port to SecondPort if it is a range. An empty Kind means that the scenario has no forwarded port.
 type Forward struct {
 	Kind      PortKind
 	Node      int // the listening node
+	Port      int
 	Container int
 	Network   int // the network in which the container's name is looked up
 	Open      bool
@@ -36,9 +37,9 @@ func (w *World) addForward(r *rand.Rand) {
 // setForward gives the first world its forwarded port, which is open if it can lead to its container.
 func (w *World) setForward(f Forward) {
 	whole := w.Backup != nil && w.Backup.Equal(w.Settings)
-	f.Network = w.primary(f.Container)
+	f.Port, f.Network = FirstPort, w.primary(f.Container)
 	w.Forward = f
-	w.Forward.Open = w.mayForward()
+	w.Forward.Open = w.mayForward(w.Forward)
 	if whole {
 		w.Backup.Forward = w.Forward
 	}
@@ -46,7 +47,7 @@ func (w *World) setForward(f Forward) {
 
 // mayToggleForward reports whether `stellar port add` or `rm` would succeed at once.
 func (w *World) mayToggleForward() bool {
-	return w.Forward.Kind != "" && w.Fault.Kind == "" && (w.Forward.Open || w.mayForward())
+	return w.Forward.Kind != "" && w.Fault.Kind == "" && (w.Forward.Open || w.mayForward(w.Forward))
 }
 
 // voidForward closes the port for good if a node that is being removed has its container. A restore does not undo that.
@@ -61,12 +62,12 @@ func (w *World) voidForward(node int) {
 	}
 }
 
-// mayForward reports whether the port can lead to its container, if all machines are up.
-func (w *World) mayForward() bool {
-	if w.Forward.Void {
+// mayForward reports whether a port can lead to its container, if all machines are up.
+func (w *World) mayForward(f Forward) bool {
+	if f.Void {
 		return false
 	}
-	f, c := w.Forward, w.Containers[w.Forward.Container]
+	c := w.Containers[f.Container]
 	if !w.Nodes[f.Node].Member || !w.Nodes[c.Node].Member || !slices.Contains(c.Networks, f.Network) || w.internal(Source{FromContainer, f.Container}) {
 		return false
 	}
@@ -81,44 +82,75 @@ func (w *World) forwardedPaths(from Source) (out []Path) {
 		return nil
 	}
 	for _, at := range w.hostAddresses(from, Container{Node: f.Node, Publish: f.Kind}) {
-		p := Path{From: from, To: f.Container, At: at, Proto: "tcp", Port: FirstPort, Forwarded: true}
-		if f.Kind == PortUDP {
-			p.Proto = "udp"
-		}
-		out = append(out, p)
-		if f.Kind == PortRange {
-			p.Port = SecondPort
-			out = append(out, p)
-		}
+		out = append(out, portPaths(Path{From: from, To: f.Container, At: at, Port: f.Port, Forwarded: true}, f.Kind)...)
 	}
 	return out
 }
 
-// Host returns the node to which a path's packets are sent. That is the listening node for a forwarded port, and the
-// container's node otherwise.
-func (w *World) Host(p Path) int {
-	if p.Forwarded {
-		return w.Forward.Node
+// ForwardOf returns the forwarded port that a path leads to.
+func (w *World) ForwardOf(p Path, s Settings) Forward {
+	if i := slices.IndexFunc(w.FixedForwards, func(f Forward) bool { return p.Port == f.Port || p.Port == f.Port+1 }); i >= 0 {
+		return w.FixedForwards[i]
 	}
-	return w.Containers[p.To].Node
+	return s.Forward
 }
 
-// permitsForwarded returns the verdict for a path to the forwarded port. While the port leads to its container, it
-// behaves like a port published on the listening node.
-func (w *World) permitsForwarded(p Path, s Settings) Verdict {
-	c := w.Containers[p.To]
-	leftNetwork := !slices.Contains(c.Networks, s.Forward.Network) && w.Fault.Kind == ""
-	if !s.Forward.Open || p.IPv6 || leftNetwork || w.internal(Source{FromContainer, p.To}) {
-		return Forbidden
+// permitsForwarded returns the outcome of a path to a forwarded port, for a client that reaches the listener from origin.
+func (w *World) permitsForwarded(p Path, s Settings, origin Origin) Outcome {
+	f, c := w.ForwardOf(p, s), w.Containers[p.To]
+	leftNetwork := !slices.Contains(c.Networks, f.Network) && w.Fault.Kind == ""
+	if !f.Open || p.IPv6 || leftNetwork || w.internal(Source{FromContainer, p.To}) || !w.portAdmits(p, f.Kind, origin) {
+		return forbidden
 	}
-	if !w.listAdmits(p, s.Forward) {
-		return Forbidden
+	client, admitted := w.forwardedClient(p, s, origin)
+	switch {
+	case !admitted, !w.mayForward(f) && w.Fault.Kind == "":
+		return forbidden
+	case !w.mayForward(f):
+		return unspecified
+	case origin.At == AtDocker && w.hasSecondInterface(p.From) && w.internal(p.From) && c.Node == f.Node: // Docker's isolation rules decide.
+		return unspecified
 	}
-	v := w.permitsPort(p, Container{Node: s.Forward.Node, Publish: s.Forward.Kind})
-	if v == Allowed && !w.mayForward() {
-		return map[bool]Verdict{true: Forbidden, false: Unspecified}[w.Fault.Kind == ""]
+	return w.inContainer(p, client)
+}
+
+// forwardedClient returns the address that the target of a forwarded port sees, and whether the listener admits the
+// client (forwarded-ports.md, "The client's address").
+func (w *World) forwardedClient(p Path, s Settings, origin Origin) (client Origin, admitted bool) {
+	f := w.ForwardOf(p, s)
+	targetIsLocal := w.Containers[p.To].Node == f.Node
+	listener := nodeAddress(f.Node, AtTransit)
+	if targetIsLocal {
+		listener.At = AtGateway
 	}
-	return v
+	isContainer := origin.Of.Kind == FromContainer || origin.Of.Kind == FromGuest
+	reachesAnyway := w.isExemptClient(p, s)
+	isOtherNode := origin.Of.Kind == FromHost && (origin.At == AtLAN || origin.At == AtPublic && w.Dialable(origin.Of.Index))
+	public := nodeAddress(f.Node, AtPublic)
+	switch {
+	case isContainer && !reachesAnyway && f.Kind != PortPrivate: // The container is a visitor from the listener's public address.
+		return public, w.Dialable(f.Node) && w.listAdmits(f.Clients, public) // A home has no known public address.
+	case origin.At == AtDocker && !reachesAnyway && !w.inManagedNetworks(p.From):
+		return listener, w.listAdmits(f.Clients, origin)
+	case isContainer, origin.At == AtCluster, p.From == Source{FromHost, f.Node}:
+		return listener, true
+	case isOtherNode && !targetIsLocal && w.isPrivate(origin, false):
+		return listener, w.listAdmits(f.Clients, origin)
+	case isOtherNode && !targetIsLocal:
+		return public, w.listAdmits(f.Clients, origin)
+	}
+	return origin, w.listAdmits(f.Clients, origin)
+}
+
+// isExemptClient reports whether a container reaches the target of a forwarded port anyway. A labelled container is not
+// exempt on Docker's default bridge, whose other containers could use its address.
+func (w *World) isExemptClient(p Path, s Settings) bool {
+	if p.From.Kind != FromContainer || w.Containers[p.From.Index].Client == DockerPlain {
+		return false
+	}
+	return slices.ContainsFunc(w.Containers[p.To].Networks, func(network int) bool {
+		return w.isGranted(Path{From: p.From, Proto: p.Proto, Port: w.TargetPort(p), Network: network}, s)
+	})
 }
 
 // transit returns the part of a forwarded path between its two nodes.
@@ -141,7 +173,7 @@ func (w *World) mayInterruptForwarded(e Event, p Path) bool {
 // forwardFindings returns the findings that `stellar check` may report about the forwarded port on a node.
 func (w *World) forwardFindings(node int) []Finding {
 	f := w.Forward
-	if !f.Open || node != f.Node && node != w.Containers[f.Container].Node || w.mayForward() && w.Fault.Kind == "" {
+	if !f.Open || node != f.Node && node != w.Containers[f.Container].Node || w.mayForward(w.Forward) && w.Fault.Kind == "" {
 		return nil
 	}
 	return []Finding{{Code: "port-forward"}, {Code: "port-silent"}}

@@ -102,6 +102,15 @@ func (w *World) addBridges(r *rand.Rand) {
 	if !w.Bridges {
 		return
 	}
+	kind := Managed
+	if w.ConnectsBridges {
+		kind = Connected
+	}
+	for i, n := range w.Networks {
+		if i > 0 && !n.Project {
+			w.Networks[i].Docker = kind
+		}
+	}
 	for i, n := range w.Nodes {
 		w.Nodes[i].Docker = !n.Nerdctl
 		if w.ConnectsBridges && w.Nodes[i].Docker {
@@ -293,7 +302,8 @@ func (g generator) network(w *World) int {
 
 // service makes c a service of the project, and adds the project's networks that it uses.
 func (g generator) service(w *World, c *Container) {
-	front, back := Network{ProjectName + "-front", false, "none", true}, Network{ProjectName + "-back", true, "none", true}
+	front := Network{Name: ProjectName + "-front", AllowFrom: "none", Project: true}
+	back := Network{Name: ProjectName + "-back", Internal: true, AllowFrom: "none", Project: true}
 	external := c.Networks[0]
 	c.Client, c.Networks = Compose, nil
 	for _, n := range pick(g, []Network{front}, []Network{back}, []Network{front, back}, []Network{back, front}) {

@@ -198,5 +198,5 @@ func (w *World) knowsDead(asker, node int) bool {
 
 // DescribeLookup returns a readable description of a lookup.
 func (w *World) DescribeLookup(l Lookup) string {
-	return w.describeSource(l.From) + " looks up " + map[bool]string{true: "AAAA of "}[l.AAAA] + l.Name
+	return w.DescribeSource(l.From) + " looks up " + map[bool]string{true: "AAAA of "}[l.AAAA] + l.Name
 }

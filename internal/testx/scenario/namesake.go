@@ -30,12 +30,12 @@ func (w *World) Namesake() int {
 	return slices.IndexFunc(w.Containers, func(c Container) bool { return c.Name == alias })
 }
 
-// ForwardedName returns the name to which the port is forwarded.
-func (w *World) ForwardedName() string {
-	if w.Forward.ByAlias {
-		return w.Containers[w.Forward.Container].Alias
+// ForwardedName returns the name to which a port is forwarded.
+func (w *World) ForwardedName(f Forward) string {
+	if f.ByAlias {
+		return w.Containers[f.Container].Alias
 	}
-	return w.Containers[w.Forward.Container].Name
+	return w.Containers[f.Container].Name
 }
 
 // namesakeFindings returns the findings that `stellar check` may report about the shared name in DNS.

@@ -173,7 +173,7 @@ func TestBrokenPathsAreFindings(t *testing.T) {
 			w = w.After(e)
 			diagnoses := w.Diagnoses()
 			for _, p := range w.Paths() {
-				if p.From.Kind != FromContainer || p.At != AtContainer || w.up(p) || w.permits(p, w.Settings) != Allowed {
+				if p.From.Kind != FromContainer || p.At != AtContainer || w.up(p) || w.permits(p, w.Settings).Verdict != Allowed {
 					continue
 				}
 				for _, d := range diagnoses {
@@ -206,7 +206,7 @@ func typical() *World {
 			{Name: "b1", Node: 1, Networks: []int{0}, Replica: true}, {Name: "c1", Node: 2, Networks: []int{0}, Replica: true},
 			{Name: "db", Node: 2, Networks: []int{1}},
 		},
-		Settings: Settings{Networks: []Network{{"default", false, "private", false}, {"vault", true, "none", false}}, Grants: []Grant{{0, 1, "tcp/7000"}}},
+		Settings: Settings{Networks: []Network{{Name: "default", AllowFrom: "private"}, {Name: "vault", Internal: true, AllowFrom: "none"}}, Grants: []Grant{{0, 1, "tcp/7000"}}},
 	}
 }
 
@@ -220,27 +220,27 @@ func TestReach(t *testing.T) {
 		path   Path
 		want   Verdict
 	}{
-		{nil, Path{container(1), 2, AtContainer, "udp", 7001, 0, false, false}, Allowed},
-		{serverOff, Path{container(1), 2, AtContainer, "udp", 7001, 0, false, false}, Unspecified},
-		{nil, Path{container(0), 3, AtContainer, "tcp", 7000, 1, false, false}, Allowed},
-		{nil, Path{container(0), 3, AtContainer, "udp", 7000, 1, false, false}, Forbidden},
-		{serverOff, Path{container(3), 1, AtContainer, "tcp", 7000, 0, false, false}, Forbidden},
-		{[]Event{ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1, false, false}, Forbidden},
-		{[]Event{{Kind: StopAgent, Node: 2}, ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1, false, false}, Unspecified},
-		{nil, Path{Source{FromHost, 0}, 3, AtContainer, "udp", 7001, 1, false, false}, Allowed},
-		{nil, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false, false}, Forbidden},
-		{nil, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, false, false}, Forbidden},
-		{nil, Path{container(1), 0, AtPublic, "tcp", 8000, 0, false, false}, Forbidden},
-		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, false, false}, Allowed},
-		{dbInBoth, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false, false}, Allowed},
-		{dbInBoth, Path{container(3), 1, AtContainer, "tcp", 7000, 0, false, false}, Allowed},
-		{dbInBoth, Path{container(0), 3, AtContainer, "udp", 7000, 1, false, false}, Forbidden},
-		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, true, false}, Forbidden},
-		{ipv6, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, true, false}, Allowed},
-		{ipv6, Path{container(0), 3, AtContainer, "tcp", 7000, 1, true, false}, Allowed},
-		{ipv6, Path{container(0), 3, AtContainer, "udp", 7000, 1, true, false}, Forbidden},
-		{open, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, false, false}, Allowed},
-		{open, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, true, false}, Forbidden},
+		{nil, Path{container(1), 2, AtContainer, "udp", 7001, 0, false, false, Source{}}, Allowed},
+		{serverOff, Path{container(1), 2, AtContainer, "udp", 7001, 0, false, false, Source{}}, Unspecified},
+		{nil, Path{container(0), 3, AtContainer, "tcp", 7000, 1, false, false, Source{}}, Allowed},
+		{nil, Path{container(0), 3, AtContainer, "udp", 7000, 1, false, false, Source{}}, Forbidden},
+		{serverOff, Path{container(3), 1, AtContainer, "tcp", 7000, 0, false, false, Source{}}, Forbidden},
+		{[]Event{ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1, false, false, Source{}}, Forbidden},
+		{[]Event{{Kind: StopAgent, Node: 2}, ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1, false, false, Source{}}, Unspecified},
+		{nil, Path{Source{FromHost, 0}, 3, AtContainer, "udp", 7001, 1, false, false, Source{}}, Allowed},
+		{nil, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false, false, Source{}}, Forbidden},
+		{nil, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, false, false, Source{}}, Forbidden},
+		{nil, Path{container(1), 0, AtPublic, "tcp", 8000, 0, false, false, Source{}}, Forbidden},
+		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, false, false, Source{}}, Allowed},
+		{dbInBoth, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false, false, Source{}}, Allowed},
+		{dbInBoth, Path{container(3), 1, AtContainer, "tcp", 7000, 0, false, false, Source{}}, Allowed},
+		{dbInBoth, Path{container(0), 3, AtContainer, "udp", 7000, 1, false, false, Source{}}, Forbidden},
+		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, true, false, Source{}}, Forbidden},
+		{ipv6, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, true, false, Source{}}, Allowed},
+		{ipv6, Path{container(0), 3, AtContainer, "tcp", 7000, 1, true, false, Source{}}, Allowed},
+		{ipv6, Path{container(0), 3, AtContainer, "udp", 7000, 1, true, false, Source{}}, Forbidden},
+		{open, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, false, false, Source{}}, Allowed},
+		{open, Path{Source{Kind: FromInternet}, 0, AtContainer, "tcp", 7000, 0, true, false, Source{}}, Forbidden},
 	} {
 		w := typical()
 		for _, e := range tt.events {
@@ -279,7 +279,7 @@ func TestAllowListAndExternalService(t *testing.T) {
 	} {
 		w := typical()
 		w.Containers = append(w.Containers, Container{Name: "nas", Node: 1, Networks: []int{0}, Client: External, Target: Device})
-		w.Forward = Forward{Kind: PortTCP, Container: nas, Open: true, Clients: OnlyStranger}
+		w.Forward = Forward{Kind: PortTCP, Port: FirstPort, Container: nas, Open: true, Clients: OnlyStranger}
 		for _, e := range tt.events {
 			w = w.After(e)
 		}

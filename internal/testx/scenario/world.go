@@ -4,7 +4,7 @@
 // The model is written from the manual and imports nothing of the product. Each rule names its
 // page. Where the manual promises nothing, the model says Unspecified.
 //
-// Only tests use the package. Start reading at world.go.
+// Only tests use the package. Start reading at world.go, and then reach.go.
 package scenario
 
 import (
@@ -34,17 +34,18 @@ type Site struct {
 
 // Node is a machine. It is a member, has yet to join, or is gone for good.
 type Node struct {
-	Name       string
-	Site       int
-	Mode       string       // bridge or routed
-	Firewall   bool         // drops by default, with the rules of firewalls.md
-	Iptables   IptablesKind // used only if Firewall is false
-	SecondLink bool         // has a link to a private LAN with one neighbor
-	Nerdctl    bool         // has containerd 2.x, nerdctl and the CNI plugins
-	Docker     bool         // starts its containers with Docker
-	FastPath   bool         // uses the fast path, which must not affect reachability
-	Shaper     bool         // limits downloads with tc and drops invalid packets, which must not affect reachability
-	Follow     bool         // joins with --follow
+	Name         string
+	Site         int
+	Mode         string       // bridge or routed
+	Firewall     bool         // drops by default, with the rules of firewalls.md
+	Iptables     IptablesKind // used only if Firewall is false
+	SecondLink   bool         // has a link to a private LAN with one neighbor
+	Nerdctl      bool         // has containerd 2.x, nerdctl and the CNI plugins
+	Docker       bool         // starts its containers with Docker
+	MovesDocker0 bool         // gives docker0 a subnet outside the cluster's range, which has Docker's default subnet
+	FastPath     bool         // uses the fast path, which must not affect reachability
+	Shaper       bool         // limits downloads with tc and drops invalid packets, which must not affect reachability
+	Follow       bool         // joins with --follow
 
 	Member, Server, Gone bool
 
@@ -70,6 +71,7 @@ const (
 	NerdctlCNI   Client = "nerdctl-cni"
 	Docker       Client = "docker"         // configured by labels, without a Docker network
 	DockerBridge Client = "docker-network" // in managed or connected Docker networks, without a network label
+	DockerPlain  Client = "docker-plain"   // on Docker's default bridge, with a second interface by labels
 	Compose      Client = "compose"        // a service of the project ProjectName
 	External     Client = "external"       // no container, but an external service; see external.go
 )
@@ -90,6 +92,12 @@ const (
 const (
 	FirstPort  = 7000
 	SecondPort = 7001
+)
+
+// The programs of hosts, neighbors and laptops answer on ProgramPort. Docker publishes a guest's FirstPort at GuestPort.
+const (
+	ProgramPort = 7100
+	GuestPort   = 7200
 )
 
 // ServiceName is the name that replicas share.
@@ -146,9 +154,18 @@ func (w World) HasNeighbors(node int) bool {
 type Network struct {
 	Name      string
 	Internal  bool
-	AllowFrom string // none, private or any
-	Project   bool   // `stellar compose` creates it, and removes it with its last container
+	AllowFrom string     // none, private or any
+	Project   bool       // `stellar compose` creates it, and removes it with its last container
+	Docker    DockerKind // empty if Docker does not have the network
 }
+
+// DockerKind is a kind of Docker network that spans machines (docker-networks.md). All networks of a container are of one kind.
+type DockerKind string
+
+const (
+	Managed   DockerKind = "managed"   // created with --docker
+	Connected DockerKind = "connected" // created by Docker on each node, and then connected
+)
 
 // Grant lets the containers of one network open connections to those of another.
 type Grant struct {
@@ -196,12 +213,13 @@ type World struct {
 	Containers []Container
 	Settings
 	Fault Fault
+	// FixedForwards are further forwarded ports, which no event changes.
+	FixedForwards []Forward
 
-	// Bridges is true if the operator's networks, except `default`, are created with --docker. Each Docker node then
-	// also runs a container on Docker's default bridge.
+	// Bridges is true if Docker has the operator's networks. Each Docker node then also runs a container on Docker's
+	// default bridge.
 	Bridges bool
-	// ConnectsBridges is a variant of Bridges. The Stellar networks are created without --docker, and each node with
-	// Docker creates ordinary Docker networks and connects them.
+	// ConnectsBridges makes the generator choose Connected in place of Managed.
 	ConnectsBridges bool
 	Old             bool // the agents run the last release
 	// Reelected is true once the cluster has had three servers, so node 0 may no longer be the only voter.
@@ -256,15 +274,12 @@ func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 	return w.NodeOf(s) == w.Containers[e.Container].Node && slices.Contains(w.networksOf(s), e.Network)
 }
 
-// SeesGateway reports whether the target container sees its gateway as the connection's source. This happens for
+// seesGateway reports whether the target container sees its gateway as the connection's source. This happens for
 // sources outside the network, on a managed bridge that does not carry the container's default route
 // (docker-networks.md).
-func (w *World) SeesGateway(p Path) bool {
-	if w.ConnectsBridges {
-		return false
-	}
+func (w *World) seesGateway(p Path) bool {
 	side := w.primary(p.To) != p.Network || w.Networks[p.Network].Internal
-	return p.At == AtContainer && w.Containers[p.To].Client == DockerBridge && side && (p.From.Kind != FromContainer || w.SourceNetwork(p) != p.Network)
+	return p.At == AtContainer && w.inManagedNetworks(Source{FromContainer, p.To}) && side && (p.From.Kind != FromContainer || w.SourceNetwork(p) != p.Network)
 }
 
 // NetworkNames returns the names of a container's networks.
