@@ -129,13 +129,16 @@ func (n *node) servePages(container string) {
 	inside(n.t, n.pidOf(container), serve)
 }
 
-// readPages has a container read a page with a new text from the server of each name, and returns the texts.
-func (n *node) readPages(container string, names ...string) (texts []string) {
+// readPages reads a page with a new text from each of the two servers of another node's servePages, and returns the
+// texts. A container reads the page of otherContainer. The host reads the page of the other host, at the address that the
+// container gets for that node's name.
+func (n *node) readPages(container, otherContainer string, other *node) (texts []string) {
 	n.t.Helper()
-	for _, name := range names {
+	read := func(name string, fetch func(path string) (string, error)) {
+		n.t.Helper()
 		text := unique("private-page-of-"+name) + "."
-		n.eventually(container+" reads the page of "+name, func() error {
-			out, err := n.exec(container, "timeout", "5", "wget", "-qO-", "http://"+name+":"+pagePort+"/"+text)
+		n.eventually(n.name+" reads the page of "+name, func() error {
+			out, err := fetch(":" + pagePort + "/" + text)
 			if err == nil && !strings.Contains(out, text) {
 				err = fmt.Errorf("the page is %q", out)
 			}
@@ -143,6 +146,17 @@ func (n *node) readPages(container string, names ...string) (texts []string) {
 		})
 		texts = append(texts, text)
 	}
+	read(otherContainer, func(path string) (string, error) {
+		return n.exec(container, "timeout", "5", "wget", "-qO-", "http://"+otherContainer+path)
+	})
+	resolver := n.asker(container)
+	read(other.name, func(path string) (string, error) {
+		addrs, err := resolver.ask(other.dnsName())
+		if err != nil {
+			return "", err
+		}
+		return n.host.Output("timeout", "5", "busybox", "wget", "-Y", "off", "-qO-", "http://"+strings.Join(addrs, "")+path)
+	})
 	return texts
 }
 

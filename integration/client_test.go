@@ -255,8 +255,8 @@ func TestClients(t *testing.T) {
 				return err
 			})
 		}
-		a.reaches("ca", l.addr)
-		b.reaches("cb", l.addr)
+		a.cannot("ca", l.addr)
+		b.cannot("cb", l.addr)
 	}
 	one.reaches(a, two.addr)
 	clientsAreNoMore(t, one, a, b, ca.Address)
@@ -346,12 +346,14 @@ func publicNamesAreOverridden(l *laptop, a, b *node, target endpoint) {
 func clientsAreDiagnosed(t *testing.T, l *laptop, a, b *node) {
 	for _, args := range [][]string{
 		{"laptop", "ca"}, {"laptop", "cb"}, {"phone", "ca"}, {"phone", "cb"}, {"laptop", "phone"}, {"laptop", "b"},
-		{"ca", l.addr, "--probe"}, {"cb", "laptop", "--probe"}, {"a", "laptop"},
+		{"a", l.addr, "--probe"}, {"b", "laptop", "--probe"},
 	} {
 		if got, err := b.trace(args...); err != nil {
 			t.Errorf("trace %v: %v\n%s", args, err, got)
 		}
 	}
+	b.awaitTrace("ca", l.addr, "path-closed")
+	b.awaitTrace("cb", "laptop", "path-closed")
 	b.refuses(2, "only IPv4 addresses in the cluster", "trace", "laptop", "192.0.2.254")
 
 	remove := a.filter("input", "iifname != stellar0 udp dport 53 drop")

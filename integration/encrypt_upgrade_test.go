@@ -57,7 +57,7 @@ func TestUpgradeEncryptsPublicLink(t *testing.T) {
 	wantNoLoss(t, "from b to a", lostBack)
 	a.asker("ca").becomes(b.dnsName(), "172.16.4.1")
 	onSwitch := newWiretap(t, lan.Outside, "port2")
-	onSwitch.wantNever(a.host, "192.0.2.2", a.readPages("ca", "cb", b.dnsName())...)
+	onSwitch.wantNever(a.host, "192.0.2.2", a.readPages("ca", "cb", b)...)
 	a.wantListed(`"allowFrom": "private"`, "network", "inspect", "default", "-o", "json")
 }
 

@@ -118,7 +118,7 @@ func TestBehindNAT(t *testing.T) {
 	}
 	homeLine := newWiretap(t, lan.Outside, "port4")
 	a.servePages("ca")
-	homeLine.wantNever(d.host, "192.0.2.1", d.readPages("cd", "ca", a.dnsName())...)
+	homeLine.wantNever(d.host, "192.0.2.1", d.readPages("cd", "ca", a)...)
 
 	a.cli("node", "drain", "d")
 	a.cli("node", "drain", "d", "--off")
@@ -196,7 +196,7 @@ func TestEncryptAlways(t *testing.T) {
 	b.join(a, a.token())
 	ea, eb := a.start("ca"), b.start("cb")
 	b.servePages("cb")
-	onSwitch.wantNever(a.host, "192.0.2.2", a.readPages("ca", "cb", b.dnsName())...)
+	onSwitch.wantNever(a.host, "192.0.2.2", a.readPages("ca", "cb", b)...)
 	a.takes("tunnel", b)
 
 	a.cli("cluster", "set", "encrypt=remote")

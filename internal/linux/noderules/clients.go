@@ -20,7 +20,7 @@ func (b *builder) confineClients() []rules.Rule {
 	if b.Tunnel == "" {
 		return nil
 	}
-	list := oneRule("pass connections to published and forwarded ports", translated(), rules.Return())
+	list := oneRule("pass connections to the host's ports", translated(), rules.Return())
 	if outside := b.outsideRange(); len(outside) > 0 {
 		set := b.ip.rangeSet(outsideSet, spansOf(outside...))
 		list = append(list, rule("pass packets to networks outside the range", rules.In(set, rules.Destination), rules.Return()))

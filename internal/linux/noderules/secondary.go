@@ -36,7 +36,7 @@ func (b *builder) protectPortsFromSecondaries() []rules.Rule {
 	if len(b.bridges) > 0 {
 		toPort = translatedToPort()
 	}
-	return oneRule("drop secondary endpoints' requests to published and forwarded ports", toPort, request(), b.fromSecondary(), deny())
+	return oneRule("drop secondary endpoints' requests to the host's ports", toPort, request(), b.fromSecondary(), deny())
 }
 
 // confineSecondaries keeps secondary endpoints from everything outside the cluster. protectOtherHosts keeps them from the
