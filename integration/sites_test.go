@@ -203,7 +203,7 @@ func TestEncryptAlways(t *testing.T) {
 	a.takes("direct", b)
 	b.takes("direct", a)
 	a.asker("ca").becomes(b.dnsName(), "192.0.2.2")
-	page := a.readPages("ca", "cb")[0]
+	page := a.readPages("ca", "cb", b)[0]
 	a.eventually("encrypt=remote shows the page on the switch", func() error {
 		if !onSwitch.holds(page) {
 			return errorText("the wiretap lacks " + page)

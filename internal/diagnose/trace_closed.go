@@ -34,11 +34,11 @@ func (b *Backend) closePath(p *parts, f *trace.Facts, viaTunnel bool) {
 		}
 	case !toHost || isMetrics:
 	case f.Answering && viaTunnel:
-		f.Closed = trace.Wall{Rule: "a container does not reach another node's own address through the tunnel", Fix: b.hostServiceFix(p, from.Address, f.Port)}
+		f.Closed = trace.Wall{Rule: "a container does not reach another node's programs through the tunnel", Fix: b.hostServiceFix(p, from.Address, f.Port)}
 	case !f.Answering && f.Secondary && !viaTunnel && b.dropsSecondary(p, f):
 		f.Closed = trace.Wall{
-			Rule: "the container's way out is not Stellar's interface, so it does not reach a host at its address in the cluster",
-			Fix:  cause.Fix{Text: "let it use the name " + nodeDomainName(to.Node)},
+			Rule: "the container's default route is not Stellar's, so it does not reach a host at that host's address in the cluster",
+			Fix:  cause.Fix{Text: "let it use the host's LAN or public address, by the name " + nodeDomainName(to.Node)},
 		}
 	default:
 	}
@@ -73,7 +73,7 @@ func (b *Backend) hostServiceFix(p *parts, container netip.Addr, port uint16) ca
 	n, _ := p.networkOf(container)
 	network := cmp.Or(n.Name, ipam.DefaultNetwork)
 	if !p.serves(network, b.id.Name) {
-		return cause.Fix{Text: fmt.Sprintf("node %s cannot add a service to network %s, so also put the container in a network that the node has; then trace again", b.id.Name, network)}
+		return cause.Fix{Text: fmt.Sprintf("node %s cannot add a service to network %s, so also put the container in a network that is used on that node; then trace again", b.id.Name, network)}
 	}
 	host := trace.LAN{Node: b.id.Name, Neighbour: lan.Neighbour{IsOwn: true}, Network: network, Port: port, Services: p.External.Services()}
 	return cause.Fix{Text: host.Fix()}

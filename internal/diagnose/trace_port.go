@@ -138,7 +138,7 @@ func visitorProblem(from place, public netip.Addr, f api.PortForward) *api.Check
 		if f.Count == 1 {
 			problem.Mend += fmt.Sprintf(" --port %s/%d", f.Protocol, f.ContainerPort)
 		}
-		problem.Message += fmt.Sprintf("Stellar knows no such address; the fix gives all of network %s a grant to network %s", from.network, f.Network)
+		problem.Message += fmt.Sprintf("Stellar does not know that address; the fix gives all of network %s a grant to network %s", from.network, f.Network)
 		return &problem
 	}
 	unlisted := portadmin.UnlistedFinding(f, public)
