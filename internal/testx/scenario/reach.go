@@ -133,7 +133,7 @@ func (w *World) permitsOutsider(p Path, s Settings) Outcome {
 	switch {
 	case !admitted, p.IPv6: // IPv6 admits only replies and published ports from outside (ipv6.md).
 		return forbidden
-	case !isMachine && w.overlapsCluster(p.From):
+	case !isMachine && w.overlapsCluster(p.From) && p.Network != 0:
 		return forbidden
 	case isMachine && w.entryNode(p) != to: // A tunnel carries only the cluster's own sources.
 		return forbidden
