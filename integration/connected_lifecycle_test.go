@@ -158,7 +158,7 @@ func (s lastingShop) startedWithInterfaces(m *dockerBed, container string, want 
 		interfaces, err = m.daemon.do("exec", container, "wget", "-qO-", "http://127.0.0.1/interfaces")
 		return err
 	})
-	if strings.Count(interfaces, "/stellar") != want {
+	if strings.Count(interfaces, "/ethstellar") != want {
 		s.t.Errorf("%s started with %s, want %d interfaces of Stellar\n%s", container, interfaces, want, m.tail())
 	}
 }

@@ -43,6 +43,7 @@ func TestConnectKeepsUsersRules(t *testing.T) {
 
 	server.prints("guest", "nslookup -type=a host.stellar.internal. | grep -o '"+dockerGateway+"$'", dockerGateway)
 	server.prints("guest", "nc host.stellar.internal 2222", "172.30.0.2")
+	server.awaitTrace("guest", "host.stellar.internal:2222", "")
 	server.host.Run(t, "iptables", "-I", "INPUT", "-s", dockerSubnet, "-p", "tcp", "--dport", "2222", "-j", "DROP")
 	isClosed("guest", "host.stellar.internal", "2222")
 
@@ -58,6 +59,9 @@ func TestConnectKeepsUsersRules(t *testing.T) {
 	isClosed("guest", "192.0.2.1", "8443")
 	server.runPrinted(server.awaitTrace("guest", server.name+":8443", "allow-from"))
 	server.prints("guest", "nc 192.0.2.1 8443 </dev/null", "admin 80 192.0.2.1:")
+	if got, err := server.trace("guest", "vpn:80"); err != nil || strings.Contains(got.String(), "WARN") {
+		t.Errorf("the rules for visitors disturb the trace of a healthy path: %v\n%s", err, got)
+	}
 
 	metrics := netip.MustParsePrefix(strings.Fields(home.host.Run(t, "ip", "-4", "-brief", "address", "show", "stellar0"))[2]).Addr().String()
 	if err := home.stopAgent(syscall.SIGTERM); err != nil {

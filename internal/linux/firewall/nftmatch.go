@@ -45,7 +45,7 @@ func nftMatch(body json.RawMessage) match {
 // isForeignLabel reports whether v is a conntrack label other than Stellar's labels for forwarded ports and exits. A
 // match on such a label cannot be evaluated, because this package does not know which packets carry it.
 func isForeignLabel(v value) bool {
-	known := []int{publish.ListenerLabel, publish.TargetLabel, layout.ExitClientLabel}
+	known := []int{publish.ListenerLabel, publish.TargetLabel, layout.VisitorLabel, layout.ExitClientLabel}
 	return !slices.ContainsFunc(known, func(label int) bool { return v.word == strconv.Itoa(label) })
 }
 
