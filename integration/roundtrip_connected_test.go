@@ -107,10 +107,10 @@ func (h *homelabTrip) wantStellarInterfaces(connected []string) {
 			}
 		}
 		links := h.inNamespaceOf(c, "ip -o link show up")
-		if strings.Count(links, ": stellar") != want {
+		if strings.Count(links, ": ethstellar") != want {
 			h.t.Errorf("want %d interfaces of Stellar in %s:\n%s", want, c.Name, links)
 		}
-		if _, following, found := strings.Cut(links, ": stellar"); found && strings.Count(following, "\n") != want {
+		if _, following, found := strings.Cut(links, ": ethstellar"); found && strings.Count(following, "\n") != want {
 			h.t.Errorf("an interface of Docker follows one of Stellar in %s:\n%s", c.Name, links)
 		}
 	}

@@ -106,7 +106,7 @@ const insideScript = `echo volume $(cat /data/mark); echo layer $(cat /mark)
 for arg; do echo "reaches:${arg%=*} $(timeout ` + probeTimeout + ` wget -qO- http://${arg#*=}/ 2>/dev/null)" & done
 timeout ` + probeTimeout + ` ping -c1 ` + hostResolver + ` >/dev/null 2>&1 && echo reaches:internet yes &
 default=$(ip route | awk '$1 == "default" {print $5}')
-ip -o -4 address | grep -v ': stellar' | while read -r _ dev _ address _; do
+ip -o -4 address | grep -v ': ethstellar' | while read -r _ dev _ address _; do
   cd /sys/class/net/$dev
   echo "interface:${address%/*} ${dev#eth[0-9]} mtu=$(cat mtu) mac=$(grep ^02:11:22 address) default=$([ $dev = "$default" ] && echo yes)" \
     "martians=$(cat /proc/sys/net/ipv4/conf/$dev/log_martians) ipv6=$(ip -o -6 address show dev $dev | grep -c fd00:)"

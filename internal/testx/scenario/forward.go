@@ -51,8 +51,12 @@ func (w *World) mayToggleForward() bool {
 }
 
 // voidForward closes the port for good if a node that is being removed has its container. A restore does not undo that.
+// A labelled service keeps its port on any node (internals/networks.md, "What a port survives").
 func (w *World) voidForward(node int) {
-	if w.Forward.Kind == "" || w.Containers[w.Forward.Container].Node != node {
+	if w.Forward.Kind == "" {
+		return
+	}
+	if c := w.Containers[w.Forward.Container]; c.Node != node || c.Replica {
 		return
 	}
 	w.Forward.Void = w.Forward.Open
