@@ -65,6 +65,8 @@ type directory struct {
 	prefix ula.Prefix // zero while IPv6 is off
 	// asker is where packets come from. A name that several containers have means the one that it sees.
 	asker place
+	// askersHost is the address by which the asker reaches its own host, if the trace follows the name for that host.
+	askersHost netip.Addr
 	// preferred is the node whose container wins among namesakes that fit equally well. If it is empty, such a name is
 	// ambiguous.
 	preferred ipam.NodeID

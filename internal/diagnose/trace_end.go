@@ -60,6 +60,9 @@ func (b *Backend) traceEnds(ctx context.Context, d directory, p *parts, s api.Tr
 	if from, err = b.traceEnd(ctx, p, s.From, src); err == nil {
 		to, err = b.traceEnd(ctx, p, s.To, dst)
 	}
+	if to.Kind == api.TraceOutside && to.Address == d.askersHost { // The cluster does not know the gateways of Docker's bridges.
+		to = traceEnd{TraceEnd: api.TraceEnd{Kind: api.TraceHost, Node: from.Node, Address: to.Address}, id: from.id, hostPort: from.hostPort, ip: from.ip}
+	}
 	from.service, to.service = d.serviceAt(src), d.serviceAt(dst)
 	return from, to, err
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -57,9 +59,14 @@ func (b *Backend) followResolver(ctx context.Context, p *parts, d directory, s a
 	case len(answer.Addresses) == 0, err == nil && d.leadsTo(answer, meant.To):
 		return meant, err
 	}
-	name.IsNode = d.withoutNodeDomain(s.To) != s.To && !name.Answer.FromHostsFile && !name.Answer.OwnServer.IsValid()
+	isStellarsAnswer := !name.Answer.FromHostsFile && !name.Answer.OwnServer.IsValid()
+	isOwnHost := isStellarsAnswer && dns.CanonicalName(s.To) == zone.OwnHostName
+	name.IsNode = isOwnHost || isStellarsAnswer && d.withoutNodeDomain(s.To) != s.To
 	if name.IsNode {
 		name.Meant = nil
+	}
+	if isOwnHost {
+		d.askersHost = name.Answer.Addresses[0]
 	}
 	s.To = name.Answer.Addresses[0].String()
 	if len(name.Answer.Containers) > 0 { // Docker's address of a container may be unknown to the directory.

@@ -10,8 +10,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// ownHostName resolves to the node on which the client runs, unless a static record has that name.
-const ownHostName = "host." + Domain
+// OwnHostName resolves to the node on which the client runs, unless a static record has that name.
+const OwnHostName = "host." + Domain
 
 // locality describes the node that serves the zone. It is derived from the zone's settings, machines and networks.
 type locality struct {
@@ -47,9 +47,9 @@ func (z *Zone) isLaptop(client netip.Addr) bool {
 	return slices.Contains(z.local.settings.Laptops, client)
 }
 
-// nodeAddrs resolves a fully qualified node name, including ownHostName. It returns false if the name does not refer to a node.
+// nodeAddrs resolves a fully qualified node name, including OwnHostName. It returns false if the name does not refer to a node.
 func (z *Zone) nodeAddrs(full string, client netip.Addr, own Network) ([]netip.Addr, bool) {
-	if full == ownHostName && z.records[full] == nil {
+	if full == OwnHostName && z.records[full] == nil {
 		a := z.ownHostAddr(client, own)
 		return []netip.Addr{a}, a.IsValid()
 	}

@@ -36,7 +36,7 @@ func sitesZone(t *testing.T, node string) *Zone {
 		Hosts: []Host{
 			{Addr: addr("172.20.0.2"), Network: "staging", Node: "cloud", Name: "db"},
 		},
-		Records: []Record{{Name: "up." + Domain, Target: ownHostName}},
+		Records: []Record{{Name: "up." + Domain, Target: OwnHostName}},
 		Current: new(true),
 	}
 	saved, err := json.Marshal(u) // as it is sent and kept
@@ -113,20 +113,20 @@ func TestOwnHostName(t *testing.T) {
 		}
 	}
 	want(fromContainer, "Host.Stellar.Internal.", dns.TypeA, "172.16.0.1")
-	want(fromContainer, ownHostName, dns.TypeAAAA, "")
-	want(fromHost, ownHostName, dns.TypeA, "172.16.0.1")
-	want(fromStaging, ownHostName, dns.TypeA, "169.254.1.1")
-	want(fromLaptop, ownHostName, dns.TypeA, "172.16.12.0")
-	want(fromContainer, "up.", dns.TypeA, "172.16.0.1 "+ownHostName)
+	want(fromContainer, OwnHostName, dns.TypeAAAA, "")
+	want(fromHost, OwnHostName, dns.TypeA, "172.16.0.1")
+	want(fromStaging, OwnHostName, dns.TypeA, "169.254.1.1")
+	want(fromLaptop, OwnHostName, dns.TypeA, "172.16.12.0")
+	want(fromContainer, "up.", dns.TypeA, "172.16.0.1 "+OwnHostName)
 
 	const besideDocker = "172.20.0.3"
 	z.Apply(Update{Hosts: []Host{{Addr: addr(besideDocker), Network: "staging", Name: "guest", HostAddr: addr("172.30.0.1")}}})
-	want(besideDocker, ownHostName, dns.TypeA, "172.30.0.1")
+	want(besideDocker, OwnHostName, dns.TypeA, "172.30.0.1")
 
 	z.Apply(Update{Current: new(false)})
-	want(fromContainer, ownHostName, dns.TypeA, "172.16.0.1")
-	z.Apply(Update{Records: []Record{{Name: ownHostName, Addr: addr("192.0.2.7")}}})
-	want(fromContainer, ownHostName, dns.TypeA, "192.0.2.7")
+	want(fromContainer, OwnHostName, dns.TypeA, "172.16.0.1")
+	z.Apply(Update{Records: []Record{{Name: OwnHostName, Addr: addr("192.0.2.7")}}})
+	want(fromContainer, OwnHostName, dns.TypeA, "192.0.2.7")
 }
 
 func TestNearest(t *testing.T) {

@@ -166,5 +166,5 @@ func (z *Zone) hasData(full string) bool {
 // isTaken reports whether the name <short>.stellar.internal is already taken, for example by a static record.
 func (z *Zone) isTaken(short string) bool {
 	full := short + "." + Domain
-	return full == ownHostName || z.hasData(full)
+	return full == OwnHostName || z.hasData(full)
 }
