@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestClients: an address of the subnet that is behind the tunnel is a client's. It and the
-// containers of the network reach each other, whatever iptables drops; nothing else does.
+// TestClients: an address of the subnet that is behind the tunnel is a client's. It reaches the
+// containers of the network, whatever iptables drops. Only nodes reach the client.
 func TestClients(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "iptables-nft")
@@ -39,14 +39,22 @@ func TestClients(t *testing.T) {
 			_, err := from.Output("ping", append([]string{"-n", "-c", "1", "-W", timeout}, args...)...)
 			return err == nil
 		}
-		mustPing(t, c, addr)
+		if _, err := c.output("ping", "-n", "-c", "1", "-W", "1", addr); err == nil {
+			t.Error("a container reaches the client")
+		}
 		for _, to := range []string{"172.16.0.2", "172.16.8.9"} {
 			if !ping(laptop, pingTimeout, to) {
 				t.Errorf("the client does not reach %s", to)
 			}
 		}
+		if ping(b.lan.Outside, "1", "-I", "172.16.8.9", addr) {
+			t.Error("a container of another node reaches the client")
+		}
+		if err := b.n.SetNodeAddresses(t.Context(), []netip.Addr{netip.MustParseAddr("172.16.8.9")}, nil, true); err != nil {
+			t.Fatal(err)
+		}
 		if !ping(b.lan.Outside, pingTimeout, "-I", "172.16.8.9", addr) {
-			t.Error("a container of another node does not reach the client")
+			t.Error("another node does not reach the client")
 		}
 		if ping(b.lan.Outside, "1", "-I", "192.0.2.254", addr) {
 			t.Error("somebody outside the network reaches the client")

@@ -116,7 +116,7 @@ func (a *app) serviceRmCommand() *cobra.Command {
 		Use: "rm NAME", Aliases: aliases("rm"), Short: "Remove an external service and cut its open connections",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeExternalServices,
 		Long: "Undoes `stellar service add`, on the machine where that was typed. The service's forwarded ports\n" +
-			"close. A new service of that name gets such a port only with `stellar port add --pin`.",
+			"close. A new service of that name gets such a port only by the command that `port ls` prints.",
 		Example: "  stellar service rm nas",
 	}
 	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {

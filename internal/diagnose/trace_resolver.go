@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miekg/dns"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -60,7 +58,7 @@ func (b *Backend) followResolver(ctx context.Context, p *parts, d directory, s a
 		return meant, err
 	}
 	isStellarsAnswer := !name.Answer.FromHostsFile && !name.Answer.OwnServer.IsValid()
-	isOwnHost := isStellarsAnswer && dns.CanonicalName(s.To) == zone.OwnHostName
+	isOwnHost := isStellarsAnswer && fullName(s.To) == zone.OwnHostName
 	name.IsNode = isOwnHost || isStellarsAnswer && d.withoutNodeDomain(s.To) != s.To
 	if name.IsNode {
 		name.Meant = nil
@@ -120,7 +118,7 @@ func (d directory) isClient(typed string) bool {
 // withoutNodeDomain turns a node's DNS name, such as home.node.stellar.internal, into the node's name. It returns any other
 // name unchanged.
 func (d directory) withoutNodeDomain(typed string) string {
-	full := strings.ToLower(strings.TrimSuffix(typed, ".")) + "."
+	full := fullName(typed)
 	for _, n := range d.nodes {
 		if short := strings.ToLower(n.name) + ".node."; full == short || full == short+zone.Domain {
 			return n.name
@@ -128,6 +126,9 @@ func (d directory) withoutNodeDomain(typed string) string {
 	}
 	return typed
 }
+
+// fullName returns a typed name in lower case, with a final dot.
+func fullName(typed string) string { return strings.ToLower(strings.TrimSuffix(typed, ".")) + "." }
 
 // nodeDomainName returns the full DNS name of a node.
 func nodeDomainName(node string) string {
