@@ -95,7 +95,7 @@ func TestDiagnoseIPv6(t *testing.T) {
 	if out, err := a.exec("client", "ping", "-6", "-c", "1", "db"); err != nil {
 		t.Errorf("a container pings a name by IPv6: %v\n%s", err, out)
 	}
-	for _, args := range []string{"-6 b", "-6 a --from db", web + " --from db", outsideIPv6 + " --from db"} {
+	for _, args := range []string{"-6 b", "-6 b --from db", web + " --from db", outsideIPv6 + " --from db"} {
 		a.awaitOutput("56(104) bytes of data.\n64 bytes from ", append([]string{"ping", "-c", "1"}, strings.Fields(args)...)...)
 	}
 	a.refuses(7, "has no IPv6 address: the MTU is 1200", "ping", "-6", "-c", "1", "small")

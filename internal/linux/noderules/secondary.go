@@ -40,10 +40,11 @@ func (b *builder) protectPortsFromSecondaries() []rules.Rule {
 }
 
 // confineSecondaries keeps secondary endpoints from everything outside the cluster. protectOtherHosts keeps them from the
-// other nodes.
+// other nodes. DNS queries pass, because dnsrelay.Failover sends them upstream this way while Stellar's server is down.
 func (b *builder) confineSecondaries() []rules.Rule {
 	return oneRule("check packets from secondary endpoints", b.fromSecondary(), rules.Jump(b.ip.chain("from-secondary",
 		rule("pass replies", reply(), rules.Return()),
+		rule("pass DNS queries", rules.DestPort.Is(bigEndian(dnsPort)...), rules.Return()),
 		rule("drop requests that leave the cluster", notToContainers(), b.notInCluster(rules.Destination), deny()))))
 }
 
