@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/netip"
 
 	"github.com/spf13/cobra"
 
@@ -35,9 +34,9 @@ func (g *agentFlags) add(cmd *cobra.Command, names ...string) {
 		"run-dir":            "directory for the agent's socket (default /run/stellar)",
 		"containerd-address": "containerd's socket (default /run/containerd/containerd.sock, env CONTAINERD_ADDRESS)",
 		"node-name":          "name of this node (default: the host name)",
-		"listen":             "IP:PORT to listen on for other nodes (default: port 9640 on the default route's interface)",
-		"advertise":          "IP address or DNS name, with optional :PORT, that other nodes dial (default: the --listen address)",
-		"metrics-listen":     "IP:PORT to serve metrics and health checks on, or off (default 127.0.0.1:9642)",
+		"listen":             "IP:PORT, interface or range to listen on for other nodes (default: port 9640 on the address that reaches the cluster)",
+		"advertise":          "IP address, DNS name, interface or range, with optional :PORT, that other nodes dial (default: the --listen address)",
+		"metrics-listen":     "IP:PORT, interface or range to serve metrics and health checks on, or off (default 127.0.0.1:9642)",
 		"mode":               "how to attach containers: bridge or routed (default: bridge; routed for subnets larger than /22)",
 	}
 	f := cmd.Flags()
@@ -56,14 +55,14 @@ func (g *agentFlags) apply(cfg *config.Config, address string) error {
 		}
 	}
 	var errs []error
-	port := func(name string, to *netip.AddrPort) {
+	port := func(name string, to *hostport.Local) {
 		v := g.set[name]
 		if v == nil || *v == "" {
 			return
 		}
-		p, err := netip.ParseAddrPort(*v)
+		p, err := hostport.ParseLocal(*v)
 		if err != nil {
-			errs = append(errs, api.Errorf(api.CodeInvalid, "--%s %q is not IP:PORT", name, *v))
+			errs = append(errs, api.Errorf(api.CodeInvalid, "--%s %w", name, err))
 		}
 		*to = p
 	}
@@ -75,12 +74,12 @@ func (g *agentFlags) apply(cfg *config.Config, address string) error {
 	port("listen", &cfg.Listen)
 	text("advertise", &cfg.Advertise)
 	if v := g.set["advertise"]; v != nil && *v != "" {
-		if _, err := hostport.Parse(*v, config.DefaultPort); err != nil {
+		if err := config.ValidateAdvertise(*v); err != nil {
 			errs = append(errs, api.Errorf(api.CodeInvalid, "--advertise %w", err))
 		}
 	}
 	if v := g.set["metrics-listen"]; v != nil && *v == "off" {
-		cfg.MetricsListen = netip.AddrPort{}
+		cfg.MetricsListen = hostport.Local{}
 	} else {
 		port("metrics-listen", &cfg.MetricsListen)
 	}

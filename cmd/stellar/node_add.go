@@ -15,7 +15,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/provision"
 )
 
@@ -49,7 +48,7 @@ func (a *app) nodeAddCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&c.file, "package", "", "install this .deb, .rpm or .tar.gz instead of a copy of the local installation")
 	f.StringVar(&c.name, "name", "", "name of the new node (default its host name)")
-	f.StringVar(&c.advertise, "advertise", "", "address or DNS name at which other nodes reach the new one (default detected)")
+	f.StringVar(&c.advertise, "advertise", "", "address, DNS name, interface or range at which other nodes reach the new one (default detected)")
 	f.StringVar(&c.server, "server", "", "HOST[:PORT] at which the machine reaches a server (default try the known addresses)")
 	c.addFlags(cmd, "")
 	return a.call(cmd, noTimeout, c.run) // There is no timeout, because password prompts and uploads can be slow.
@@ -103,10 +102,8 @@ func (c *nodeAdd) validateFlags() (err error) {
 			return api.Errorf(api.CodeInvalid, "%w", err)
 		}
 	}
-	if c.advertise != "" {
-		if _, err := hostport.Parse(c.advertise, config.DefaultPort); err != nil {
-			return api.Errorf(api.CodeInvalid, "--advertise: %w", err)
-		}
+	if err := config.ValidateAdvertise(c.advertise); err != nil {
+		return api.Errorf(api.CodeInvalid, "--advertise: %w", err)
 	}
 	if c.server != "" {
 		if c.server, err = joinAddress(c.server); err != nil {

@@ -9,12 +9,9 @@ import (
 	"os"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/bootstrap"
-	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
-	"stellar.io/stellar/internal/linux/hostaddr"
 )
 
 // FormerMemberFile is a marker that a reset leaves in the data directory. It keeps the agent from joining by itself the
@@ -85,7 +82,7 @@ func (m applicantMachine) Listen(ctx context.Context, respond bootstrap.Responde
 	if err := secret.Check(); err != nil {
 		return err
 	}
-	m.PreferAddress(ownEntry(ctx, m.Config().Cluster.Entries()))
+	m.PreferListed(ctx, m.Config().Cluster.Entries())
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	at := m.ListenAddress()
@@ -95,7 +92,7 @@ func (m applicantMachine) Listen(ctx context.Context, respond bootstrap.Responde
 	case m.applicantPort.listensAt(at):
 		return nil
 	case !at.IsValid():
-		return api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(membership.ListenHint())
+		return m.NoAddressError()
 	}
 	m.applicantPort.close()
 	tls, err := m.OpenTLS()
@@ -125,21 +122,6 @@ func (m applicantMachine) Join(ctx context.Context, s api.JoinSpec, reached neti
 	}
 	defer m.mu.Unlock()
 	return m.Joiner.JoinBySecret(ctx, s, reached)
-}
-
-// ownEntry returns the first address of the list that this host has, or the zero value. It ignores loopback addresses, and
-// entries with another port than the default, which need the setting listen.
-func ownEntry(ctx context.Context, entries []string) netip.Addr {
-	for _, entry := range entries {
-		found, _ := candidates.Resolve(ctx, entry) // The survey reports a name that does not resolve.
-		for _, at := range found {
-			isUsable := !at.Addr().IsLoopback() && at.Port() == config.DefaultPort
-			if isUsable && hostaddr.InterfaceOf(at.Addr()) != "" {
-				return at.Addr()
-			}
-		}
-	}
-	return netip.Addr{}
 }
 
 // withBootstrap adds the requests by secret to a handler for joining machines.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/pki"
@@ -32,12 +33,12 @@ func (s *served) startCopy(t *testing.T) *served {
 	l, err := peer.Listen(t.Context(), netip.MustParseAddrPort("127.0.0.1:0"))
 	noError(t, err)
 	cfg := *s.Config()
-	cfg.DataDir, cfg.Listen = t.TempDir(), netip.MustParseAddrPort(l.Addr().String())
+	cfg.DataDir, cfg.Listen = t.TempDir(), hostport.At(netip.MustParseAddrPort(l.Addr().String()))
 	noError(t, os.CopyFS(cfg.DataDir, os.DirFS(s.Config().DataDir)))
 	noError(t, os.Chmod(cfg.DataDir+"/"+membership.TLSDir, 0o700))
 	noError(t, os.Chmod(cfg.DataDir+"/"+membership.TLSDir+"/node.key", 0o600))
 	c := &served{Local: mustLoad(t, cfg), address: l.Addr().String(), ca: s.ca}
-	c.KeepListener(cfg.Listen, l)
+	c.KeepListener(netip.MustParseAddrPort(l.Addr().String()), l)
 	c.p, err = c.Open(t.Context(), func([]ipam.Delta) {})
 	noError(t, err)
 	c.run(t)

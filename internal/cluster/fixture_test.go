@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/joining"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
@@ -89,7 +90,7 @@ func serveNode(t *testing.T, name string, first *served) *served {
 	l, err := peer.Listen(t.Context(), netip.MustParseAddrPort("127.0.0.1:0"))
 	check(err)
 	cfg := config.DefaultConfig()
-	cfg.DataDir, cfg.NodeName, cfg.Listen = t.TempDir(), name, netip.MustParseAddrPort(l.Addr().String())
+	cfg.DataDir, cfg.NodeName, cfg.Listen = t.TempDir(), name, hostport.At(netip.MustParseAddrPort(l.Addr().String()))
 	opts := options(cfg)
 	opts.TuneStore = func(c *raftstore.Config) {
 		// The first node must stay the leader on a busy machine. Longer timeouts would delay
@@ -99,7 +100,7 @@ func serveNode(t *testing.T, name string, first *served) *served {
 	}
 	n, err := Load(opts, idle{})
 	check(err)
-	n.KeepListener(cfg.Listen, l)
+	n.KeepListener(netip.MustParseAddrPort(l.Addr().String()), l)
 	s := &served{Local: n, address: l.Addr().String()}
 	sc := n.StoreConfig()
 	sc.Address = peer.RaftAddress(n.Identity().ID, s.address)

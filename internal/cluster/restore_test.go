@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/testx/lone"
@@ -34,7 +35,7 @@ func TestRestoreServer(t *testing.T) {
 	b := must(recovery.ReadBackup(&file))
 	lone.Propose(t, a.p.Store, ipam.RaiseGeneration{Generation: 5})
 	cfg := lone.Config(t)
-	cfg.NodeName, cfg.Listen = "fresh", netip.MustParseAddrPort("127.0.0.1:0")
+	cfg.NodeName, cfg.Listen = "fresh", hostport.At(netip.MustParseAddrPort("127.0.0.1:0"))
 	n := mustLoad(t, cfg)
 	n.Recovery.SurveyTimeout = wait.Timeout
 	dir := n.Config().DataDir

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/recovery"
@@ -39,7 +40,7 @@ func TestRestoreOfRemovedNode(t *testing.T) {
 	worker.await(t, "the removal", func() bool { return worker.p.Node(old).Removed })
 
 	cfg := lone.Config(t)
-	cfg.Listen = netip.MustParseAddrPort("127.0.0.1:0")
+	cfg.Listen = hostport.At(netip.MustParseAddrPort("127.0.0.1:0"))
 	n := mustLoad(t, cfg)
 	n.Recovery.SurveyTimeout = wait.Timeout
 	before := lone.Files(t, cfg.DataDir)
@@ -76,9 +77,9 @@ func serveRestored(t *testing.T, dir string) *served {
 	t.Helper()
 	l := must(peer.Listen(t.Context(), netip.MustParseAddrPort("127.0.0.1:0")))
 	cfg := lone.Config(t)
-	cfg.DataDir, cfg.Listen = dir, netip.MustParseAddrPort(l.Addr().String())
+	cfg.DataDir, cfg.Listen = dir, hostport.At(netip.MustParseAddrPort(l.Addr().String()))
 	s := &served{Local: mustLoad(t, cfg), address: l.Addr().String()}
-	s.KeepListener(cfg.Listen, l)
+	s.KeepListener(netip.MustParseAddrPort(l.Addr().String()), l)
 	s.p = must(s.Open(t.Context(), func([]ipam.Delta) {}))
 	s.run(t)
 	if _, _, err := s.p.AwaitSubnet(t.Context()); err != nil {

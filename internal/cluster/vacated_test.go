@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/internal/testx/lone"
@@ -29,7 +30,7 @@ func TestRejoinEndsQuarantine(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			former, container := memberWithContainer(t, server, tt.name)
 			cfg := lone.Config(t)
-			cfg.NodeName, cfg.Listen = "successor", netip.MustParseAddrPort("127.0.0.1:0")
+			cfg.NodeName, cfg.Listen = "successor", hostport.At(netip.MustParseAddrPort("127.0.0.1:0"))
 			if tt.removed {
 				cfg.NodeName = former.Identity().Name
 				lone.Propose(t, server.p.Store, ipam.RemoveNode{Node: former.Identity().ID, Force: true})

@@ -12,7 +12,6 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -28,7 +27,7 @@ func (b *Backend) blockedDockerPorts(ctx context.Context) (blocked []check.Block
 	}
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
-	tunnel := cmp.Or(b.cfg.Tunnel.Port, b.cfg.Listen.Port(), config.DefaultPort) // Kernel WireGuard has no process, so match it by port.
+	tunnel := cmp.Or(b.cfg.Tunnel.Port, b.cfg.ListenPort()) // Kernel WireGuard has no process, so match it by port.
 	for name, ports := range docker.RefusedPorts(ctx) {
 		var table publish.Table[string]
 		table.Set(name, ports)

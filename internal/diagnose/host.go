@@ -110,7 +110,7 @@ func (b *Backend) CheckPorts(ctx context.Context) ([]api.CheckFinding, error) {
 
 // knownPorts fills in where other nodes and clients call this node.
 func (b *Backend) knownPorts(p *parts, f *check.Facts) {
-	f.Listen, f.Address, f.Server = p.ListenAddress(), p.Address(), !p.Store.Follows()
+	f.Listen, f.Address, f.Server = p.OfferedAddress(), p.Address(), !p.Store.Follows()
 	f.TunnelPort = cmp.Or(b.cfg.Tunnel.Port, f.Listen.Port())
 	p.View(func(s *ipam.State) {
 		m, _ := s.Node(b.id.ID)
@@ -191,7 +191,7 @@ func given(cfg config.Config) check.Given {
 	}
 	containerd := check.Containerd{Address: cfg.Containerd.Address, DockerFix: hint.DockersContainerd(cfg.Containerd.Address, cfg.Docker.Address)}
 	return check.Given{Facts: check.Facts{
-		Saved: saved, Doubts: doubts,
+		Saved: saved, Doubts: doubts, Unmatched: membership.UnmatchedSettings(&cfg),
 		Bridge: cfg.Bridge, Masquerade: cfg.Masquerade, Routed: cfg.AttachMode() == ipam.ModeRouted,
 		Machine: check.Machine{
 			DataDir: cfg.DataDir, Containerd: containerd,

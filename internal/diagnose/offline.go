@@ -51,7 +51,8 @@ func CheckOffline(ctx context.Context, cfg config.Config, why error) (api.CheckR
 	case running:
 		g.AgentDown = fmt.Sprintf("its process %s is running but does not respond (%v)", pid, why)
 	default:
-		for _, p := range []check.Port{{Address: self.ListenAddress(), Use: "the other nodes"}, {Address: cfg.MetricsListen, Use: "metrics and health"}} {
+		cfg.MetricsListen = self.ResolveMetrics()
+		for _, p := range []check.Port{{Address: self.ListenAddress(), Use: "the other nodes"}, {Address: cfg.MetricsAddress(), Use: "metrics and health"}} {
 			if p.Address.IsValid() {
 				g.Needs = append(g.Needs, p)
 			}

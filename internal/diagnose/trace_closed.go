@@ -53,7 +53,7 @@ func (b *Backend) dropsSecondary(p *parts, f *trace.Facts) bool {
 	if f.SameNode {
 		return p.routesThroughStellar(f)
 	}
-	return f.Port == 0 || f.Port != b.cfg.MetricsListen.Port()
+	return f.Port == 0 || f.Port != b.cfg.MetricsAddress().Port()
 }
 
 // routesThroughStellar reports whether a secondary endpoint has a route to a host's address. It has one for the default

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
 )
@@ -17,8 +18,8 @@ import (
 func TestOwnPorts(t *testing.T) {
 	t.Parallel()
 	cfg := config.DefaultConfig()
-	cfg.DataDir, cfg.NodeName, cfg.Listen = t.TempDir(), "a", netip.MustParseAddrPort("192.0.2.1:9640")
-	cfg.MetricsListen, cfg.Web.Listen = netip.MustParseAddrPort("0.0.0.0:9100"), netip.MustParseAddrPort("0.0.0.0:8080")
+	cfg.DataDir, cfg.NodeName, cfg.Listen = t.TempDir(), "a", hostport.At(netip.MustParseAddrPort("192.0.2.1:9640"))
+	cfg.MetricsListen, cfg.Web.Listen = hostport.At(netip.MustParseAddrPort("0.0.0.0:9100")), netip.MustParseAddrPort("0.0.0.0:8080")
 	for tunnelPort, wantUDP := range map[uint16]uint16{0: 9640, 51820: 51820} {
 		cfg.Tunnel.Port = tunnelPort
 		n, err := New(Options{Config: cfg})

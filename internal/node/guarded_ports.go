@@ -15,5 +15,5 @@ func (n *Node) guardedPorts() []netip.AddrPort {
 // guardedMetricsPort returns the port of the other nodes' metrics, if this node's containers must not reach that port.
 // The other nodes are assumed to be configured like this node.
 func guardedMetricsPort(c config.Config) (port uint16, isGuarded bool) {
-	return c.MetricsListen.Port(), c.MetricsListen.Addr().Unmap().IsUnspecified()
+	return c.MetricsPort(), c.MetricsListen.Addr.Unmap().IsUnspecified()
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hostport"
 )
 
 func TestOnlyNamedMetricsAddressIsOpenToContainers(t *testing.T) {
@@ -19,14 +20,14 @@ func TestOnlyNamedMetricsAddressIsOpenToContainers(t *testing.T) {
 		"[fd00::11]:9642":   {},
 	} {
 		cfg := config.DefaultConfig()
-		cfg.Listen, cfg.MetricsListen = netip.MustParseAddrPort("192.168.1.11:9640"), netip.MustParseAddrPort(listen)
+		cfg.Listen, cfg.MetricsListen = hostport.At(netip.MustParseAddrPort("192.168.1.11:9640")), hostport.At(netip.MustParseAddrPort(listen))
 		cfg.DataDir, cfg.NodeName = t.TempDir(), "a"
 		n, err := New(Options{Config: cfg})
 		if err != nil {
 			t.Fatal(err)
 		}
 		guarded := n.guardedPorts()
-		if !slices.Contains(guarded, cfg.Listen) || slices.Contains(guarded, cfg.MetricsListen) != want.guardsOwn {
+		if !slices.Contains(guarded, n.ListenAddress()) || slices.Contains(guarded, cfg.MetricsAddress()) != want.guardsOwn {
 			t.Errorf("metrics at %s: containers are kept from %v", listen, guarded)
 		}
 		if _, guardsOthers := guardedMetricsPort(cfg); guardsOthers != want.guardsOthers {

@@ -5,14 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
+	"slices"
+	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/httpd"
+	"stellar.io/stellar/internal/linux/hostaddr"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/observe/web"
 )
 
@@ -47,13 +54,16 @@ func (n *Node) serve(ctx context.Context, g *errgroup.Group) (err error) {
 		}
 		run, open = append(run, func() error { return page.Run(ctx, port) }), append(open, port.Close)
 	}
-	if c.MetricsListen.IsValid() {
-		port, err := n.listenMetrics(ctx, c.MetricsListen)
+	if c.MetricsListen.IsPattern() {
+		run = append(run, func() error { return n.followMetricsAddress(ctx) })
+	}
+	if at := c.MetricsAddress(); at.IsValid() {
+		port, err := n.listenMetrics(ctx, at)
 		if err != nil {
 			return fmt.Errorf("metrics and health: %w", err)
 		}
 		n.log.Info("metrics and health", "address", port.Addr().String())
-		srv := httpd.Server{Name: "metrics and health", Handler: httpd.OwnName(n.id.Name, hostDomains, n.Handler(n.reg)), Connections: scrapers, Brief: true, Logger: n.log}
+		srv := httpd.Server{Name: "metrics and health", Handler: n.metricsHandler(), Connections: scrapers, Brief: true, Logger: n.log}
 		run = append(run, func() error { return srv.Run(ctx, port) })
 	}
 	for _, f := range run {
@@ -62,11 +72,45 @@ func (n *Node) serve(ctx context.Context, g *errgroup.Group) (err error) {
 	return nil
 }
 
-// agentPorts returns the agent's TCP listeners. See guardedPorts for those that containers must not reach.
+// metricsHandler serves metrics and health to the clients that call this machine by an address or by one of its names.
+func (n *Node) metricsHandler() http.Handler {
+	return httpd.OwnName(n.ownNames, hostDomains, n.Handler(n.reg))
+}
+
+// ownNames returns this node's name, and its names in the cluster's DNS with and without the search domain.
+func (n *Node) ownNames() []string {
+	name := n.Identity().Name
+	return []string{name, name + ".node", name + ".node." + strings.TrimSuffix(zone.Domain, ".")}
+}
+
+// followMetricsAddress restarts the node when the interface or range in metrics-listen stands for another address, because
+// the firewall's rules name that address too. It runs until ctx ends.
+func (n *Node) followMetricsAddress(ctx context.Context) error {
+	current := n.opts.Config.MetricsListen
+	if !current.Addr.IsValid() {
+		n.log.Warn("no address for metrics and health yet", "listen", current.String())
+	}
+	changed, stop := hostaddr.Monitor(ctx)
+	defer stop()
+	for chans.Wait(ctx, chans.NextTick(time.Second)) {
+		if !changed() {
+			continue
+		}
+		if now := n.ResolveMetrics().Addr; now.IsValid() && now != current.Addr {
+			n.log.Info("the address for metrics and health has changed: listening on the new address", "was", current.Addr, "is", now)
+			n.StartAnew()
+			break
+		}
+	}
+	return nil
+}
+
+// agentPorts returns the agent's TCP listeners. See guardedPorts for those that containers must not reach. It omits the
+// listeners for a first join, which take no connection from a container.
 func (n *Node) agentPorts() (ports []netip.AddrPort) {
 	c := n.opts.Config
-	for _, p := range []netip.AddrPort{n.ListenAddress(), c.MetricsListen, c.Web.Listen} {
-		if p.IsValid() {
+	for _, p := range []netip.AddrPort{n.ListenAddress(), n.OfferedAddress(), c.MetricsAddress(), c.Web.Listen} {
+		if p.IsValid() && !slices.Contains(ports, p) {
 			ports = append(ports, p)
 		}
 	}

@@ -65,3 +65,21 @@ func TestMetricsListenBeforeDHCP(t *testing.T) {
 		t.Errorf("the listener is at %s, want %s", got, at)
 	}
 }
+
+// A Prometheus in a container calls a node by its name in the cluster's DNS.
+func TestMetricsAnswerNodeNames(t *testing.T) {
+	t.Parallel()
+	n := lone(t)
+	name := n.Identity().Name
+	for host, want := range map[string]int{
+		name: 200, name + ".node:9642": 200, name + ".node.stellar.internal:9642": 200, name + ".node.stellar.internal.": 200,
+		"other.node.stellar.internal": 421, name + ".node.example.com": 421,
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/livez", nil)
+		r.Host = host
+		n.metricsHandler().ServeHTTP(w, r)
+		if w.Code != want {
+			t.Errorf("Host %q: status %d, want %d", host, w.Code, want)
+		}
+	}
+}

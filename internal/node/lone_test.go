@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -14,7 +15,7 @@ func lone(t testing.TB) *Node {
 	t.Helper()
 	cfg := config.DefaultConfig()
 	cfg.DataDir, cfg.NodeName = t.TempDir(), "a"
-	cfg.Listen = netip.MustParseAddrPort("192.0.2.1:9640")
+	cfg.Listen = hostport.At(netip.MustParseAddrPort("192.0.2.1:9640"))
 	n, err := New(Options{Config: cfg})
 	if err != nil {
 		t.Fatal(err)

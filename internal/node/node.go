@@ -132,6 +132,7 @@ func New(opts Options) (*Node, error) {
 		return nil, err
 	}
 	n.Self, n.id = n.local.Self, n.local.Identity()
+	n.opts.Config.MetricsListen = n.ResolveMetrics() // see followMetricsAddress
 	n.docker = n.newDockerKeeper()
 	n.exits = n.newExitKeeper()
 	n.catalog = n.newCatalog()

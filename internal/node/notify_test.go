@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"net"
-	"net/netip"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -34,7 +34,7 @@ func testNotify(t *testing.T, watchdog time.Duration, keepAlives int) {
 	t.Setenv("WATCHDOG_USEC", strconv.FormatInt(watchdog.Microseconds(), 10))
 
 	cfg := config.DefaultConfig()
-	cfg.DataDir, cfg.RunDir, cfg.NodeName, cfg.MetricsListen = filepath.Join(dir, "data"), dir, "a", netip.AddrPort{}
+	cfg.DataDir, cfg.RunDir, cfg.NodeName, cfg.MetricsListen = filepath.Join(dir, "data"), dir, "a", hostport.Local{}
 	cfg.DataDir = dir
 	n, err := New(Options{Config: cfg})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/base/logs"
 )
 
@@ -32,7 +33,7 @@ func TestBugreportOfAWedgedAgent(t *testing.T) {
 	kept := logs.New(slog.LevelInfo)
 	log := slog.New(kept.Handler(slog.NewTextHandler(t.Output(), nil)))
 	cfg := config.DefaultConfig()
-	cfg.DataDir, cfg.NodeName, cfg.Listen = t.TempDir(), "a", netip.MustParseAddrPort("192.0.2.1:9640")
+	cfg.DataDir, cfg.NodeName, cfg.Listen = t.TempDir(), "a", hostport.At(netip.MustParseAddrPort("192.0.2.1:9640"))
 	n, err := New(Options{Config: cfg, Logger: log, Logs: kept})
 	if err != nil {
 		t.Fatal(err)

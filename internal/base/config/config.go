@@ -27,6 +27,9 @@ var WatchDockerHint = hint.SetConfig("containerd.ignore-namespaces", "k8s.io,bui
 // DefaultPort is the node-to-node port.
 const DefaultPort = 9640
 
+// defaultMetricsPort is the port of metrics and health.
+const defaultMetricsPort = 9642
+
 // Modes.
 const (
 	ModeBridge = "bridge"
@@ -54,13 +57,13 @@ type Config struct {
 	RunDir  string `toml:"run-dir"`
 	// NodeName in the cluster; empty: the host name.
 	NodeName string `toml:"node-name"`
-	// Listen is the node-to-node port; zero: port 9640 of the address of the
-	// default route's interface. Advertise is what other nodes are told, an IP
-	// address or a DNS name with or without a port; empty: the same, or the public
-	// address that they find. MetricsListen serves metrics and health; zero: off.
-	Listen        netip.AddrPort `toml:"listen"`
+	// Listen is the node-to-node port; zero: port 9640 of the address by which the
+	// node reaches the cluster. Advertise is what other nodes are told: an IP address,
+	// a DNS name, an interface or a range, with or without a port; empty: the same, or
+	// the public address that they find. MetricsListen serves metrics and health; zero: off.
+	Listen        hostport.Local `toml:"listen"`
 	Advertise     string         `toml:"advertise"`
-	MetricsListen netip.AddrPort `toml:"metrics-listen"`
+	MetricsListen hostport.Local `toml:"metrics-listen"`
 	// Role is RoleRouter, or empty for a node that has containers.
 	Role string `toml:"role"`
 	// Mode is how containers are attached: ModeBridge, ModeRouted, or empty for what
@@ -186,7 +189,7 @@ func DefaultConfig() Config {
 	return Config{
 		DataDir:       "/var/lib/stellar",
 		RunDir:        "/run/stellar",
-		MetricsListen: netip.MustParseAddrPort("127.0.0.1:9642"),
+		MetricsListen: hostport.Local{Addr: netip.MustParseAddr("127.0.0.1"), Port: defaultMetricsPort},
 		Bridge:        "stellar0",
 		Tunnel:        Tunnel{Interface: "stellar-wg"},
 		Masquerade:    true,
@@ -216,18 +219,42 @@ func (c Config) SocketAddress() string {
 // SocketPath returns the path of the API's socket.
 func (c Config) SocketPath() string { return strings.TrimPrefix(c.SocketAddress(), "unix://") }
 
-// AdvertiseCandidate returns Advertise as HOST:PORT, by default with the port of Listen; "" if it
-// is not set.
+// ListenPort returns the number of the node-to-node port.
+func (c Config) ListenPort() uint16 {
+	if c.Listen.Addr.IsValid() {
+		return c.Listen.Port
+	}
+	return cmp.Or(c.Listen.Port, DefaultPort)
+}
+
+// MetricsAddress returns where metrics and health are served. It is zero if they are off, or if MetricsListen is a
+// pattern that is not resolved.
+func (c Config) MetricsAddress() netip.AddrPort {
+	if !c.MetricsListen.Addr.IsValid() {
+		return netip.AddrPort{}
+	}
+	return netip.AddrPortFrom(c.MetricsListen.Addr, c.MetricsPort())
+}
+
+// MetricsPort returns the number of the port of metrics and health.
+func (c Config) MetricsPort() uint16 { return cmp.Or(c.MetricsListen.Port, defaultMetricsPort) }
+
+// AdvertiseCandidate returns Advertise as HOST:PORT, by default with the port of Listen. It returns "" unless Advertise
+// is an IP address or a DNS name.
 func (c Config) AdvertiseCandidate() string {
-	candidate, _ := c.parseAdvertise() // Validate reports the error
+	candidate, _ := hostport.Parse(c.Advertise, cmp.Or(c.Listen.Port, DefaultPort)) // Validate reports the error
 	return candidate
 }
 
-func (c Config) parseAdvertise() (string, error) {
-	if c.Advertise == "" {
-		return "", nil
+// AdvertisePattern returns Advertise as an interface's name or a range, by default with the port of Listen, or else the
+// zero value. A word such as eth1 is a candidate too, and only the host's interfaces tell which of the two is meant.
+func (c Config) AdvertisePattern() hostport.Local {
+	pattern, _ := hostport.ParseLocal(c.Advertise) // Validate reports the error
+	if !pattern.IsPattern() {
+		return hostport.Local{}
 	}
-	return hostport.Parse(c.Advertise, cmp.Or(c.Listen.Port(), DefaultPort))
+	pattern.Port = cmp.Or(pattern.Port, c.ListenPort())
+	return pattern
 }
 
 // AttachMode returns Mode as the replicated state knows it; zero: it follows from the
@@ -255,8 +282,8 @@ func (c Config) LogLevel() slog.Level {
 // named an address in a network, whose other machines read the metrics too. A wildcard stays closed to containers,
 // because it includes the containers' gateways, whether or not the operator has thought of them.
 func (c Config) OpenMetrics() netip.AddrPort {
-	if addr := c.MetricsListen.Addr().Unmap(); addr.IsLoopback() || addr.IsUnspecified() {
+	if addr := c.MetricsListen.Addr.Unmap(); addr.IsLoopback() || addr.IsUnspecified() {
 		return netip.AddrPort{}
 	}
-	return c.MetricsListen
+	return c.MetricsAddress()
 }

@@ -16,10 +16,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/ipam"
 )
 
-var comparable = cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{})
+var comparable = cmpopts.EquateComparable(hostport.Local{}, netip.Addr{}, netip.AddrPort{})
 
 func TestDefaultFileIsTheDefaults(t *testing.T) {
 	t.Parallel()
@@ -82,7 +83,7 @@ func TestDecodeNamesTheLine(t *testing.T) {
 		{"quotes of a word processor", "mtu = 0\nnode-name = “a”\n", `f.toml:2: '“' is a typographic character: write "`},
 		{"a key nearly right", "[containerd]\nadress = 'x'\n", `f.toml:2: unknown key "containerd.adress": did you mean "containerd.address"?`},
 		{"another encoding", "# caf\xe9\n", "f.toml: invalid content: line 1 is not UTF-8"},
-		{"bad address", "\n\nlisten = \"nine\"\n", "f.toml:3: "},
+		{"bad address", "\n\nlisten = \"192.0.2:9\"\n", "f.toml:3: "},
 		{"not TOML", "x\n", "f.toml:1: "},
 		{"key twice", "mtu = 1400\nmtu = 1500\n", "f.toml:2: "},
 		{"init is a flag only", "init = true\n", `f.toml:1: unknown key "init"`},
@@ -123,7 +124,7 @@ func TestDecodeFilesOfWindows(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if got.NodeName != "web-01" || got.Listen != netip.MustParseAddrPort("192.0.2.1:9640") || got.Containerd.Address != "/x" {
+		if got.NodeName != "web-01" || got.Listen != hostport.At(netip.MustParseAddrPort("192.0.2.1:9640")) || got.Containerd.Address != "/x" {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -152,7 +153,7 @@ func TestEmptyMeansNoneWhereItSaysSo(t *testing.T) {
 	if err := Decode("f", []byte(in), &cfg); err != nil {
 		t.Fatal(err)
 	}
-	if cfg.MetricsListen.IsValid() {
+	if cfg.MetricsAddress().IsValid() {
 		t.Errorf("metrics-listen = %s, want none", cfg.MetricsListen)
 	}
 	if ns := cfg.Containerd.IgnoreNamespaces; ns == nil || len(ns) != 0 {
@@ -238,7 +239,7 @@ func TestValidateReportsEverything(t *testing.T) {
 	t.Parallel()
 	cfg := Config{
 		Address: "tcp://1.2.3.4:5", DataDir: "data", RunDir: "/", NodeName: "-x",
-		Listen: netip.MustParseAddrPort("10.0.0.1:0"), Advertise: "0.0.0.0:9640",
+		Listen: hostport.At(netip.MustParseAddrPort("10.0.0.1:0")), Advertise: "0.0.0.0:9640",
 		Mode: "magic", Bridge: "a/b", MTU: 12, CommitWait: Duration{time.Hour}, CoolDown: Duration{-1},
 		Containerd: Containerd{Address: "x", StateDir: "y", IgnoreNamespaces: []string{"a b"}},
 		Cluster:    Cluster{ContactLimit: Duration{13 * time.Hour}},
@@ -268,6 +269,37 @@ func TestValidateReportsEverything(t *testing.T) {
 	cfg.Listen = cfg.MetricsListen
 	if cfg.Validate() == nil {
 		t.Error("one port for two things was taken")
+	}
+}
+
+// One file fits all machines if it names an interface or a range. It reads back as it was written.
+func TestPatterns(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]struct {
+		listenPort, metricsPort uint16
+		advertise, problem      string
+	}{
+		"listen = 'eth1'\nmetrics-listen = 'eth1'\nadvertise = 'eth0.7'":                    {9640, 9642, "eth0.7:9640", ""},
+		"listen = '10.0.0.0/8:700'\nmetrics-listen = 'eth1:9100'\nadvertise = '10.0.0.0/8'": {700, 9100, "10.0.0.0/8:700", ""},
+		"advertise = 'vps.example.com'":                                                     {9640, 9642, "", ""},
+		"listen = 'eth1'\nmetrics-listen = 'eth1:9640'":                                     {9640, 9640, "", "already used"},
+		"advertise = '10.0.0.0/33'":                                                         {9640, 9642, "", "advertise: "},
+	} {
+		cfg := DefaultConfig()
+		if err := Decode("f.toml", []byte(text), &cfg); err != nil {
+			t.Fatal(err)
+		}
+		if err := cfg.Validate(); (err == nil) != (want.problem == "") || err != nil && !strings.Contains(err.Error(), want.problem) {
+			t.Errorf("%q: %v, want %q", text, err, want.problem)
+		}
+		if cfg.ListenPort() != want.listenPort || cfg.MetricsPort() != want.metricsPort || cfg.AdvertisePattern().String() != want.advertise {
+			t.Errorf("%q: ports %d and %d, advertise %q", text, cfg.ListenPort(), cfg.MetricsPort(), cfg.AdvertisePattern())
+		}
+		written, err := cfg.Text()
+		again := DefaultConfig()
+		if err != nil || Decode("f.toml", written, &again) != nil || again.Listen != cfg.Listen || again.MetricsListen != cfg.MetricsListen {
+			t.Errorf("%q is written as %s: %v", text, written, err)
+		}
 	}
 }
 

@@ -8,12 +8,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"stellar.io/stellar/internal/base/hostport"
 )
 
 func TestTextIsReadAgain(t *testing.T) {
 	t.Parallel()
 	want := DefaultConfig()
-	want.NodeName, want.Listen, want.MTU = "a", netip.MustParseAddrPort("192.0.2.1:9640"), 1400
+	want.NodeName, want.Listen, want.MTU = "a", hostport.At(netip.MustParseAddrPort("192.0.2.1:9640")), 1400
 	text, err := want.Text()
 	if err != nil {
 		t.Fatal(err)
@@ -22,7 +24,7 @@ func TestTextIsReadAgain(t *testing.T) {
 	if err := Decode("text", text, &got); err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
-	if diff := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{})); diff != "" {
+	if diff := cmp.Diff(want, got, cmpopts.EquateComparable(hostport.Local{}, netip.Addr{}, netip.AddrPort{})); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 	if n := reflect.TypeFor[Config]().NumField(); n < 10 {

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/base/ident"
 	"stellar.io/stellar/ipam"
 )
@@ -28,6 +28,15 @@ func ValidateNodeName(name string) error {
 		return nil
 	}
 	return fmt.Errorf("node-name: %q is not a host name (letters, digits, '.', '-', '_', at most 63)", name)
+}
+
+// ValidateAdvertise says why text cannot be the setting advertise.
+func ValidateAdvertise(text string) error {
+	if pattern, _ := hostport.ParseLocal(text); text == "" || pattern.IsPattern() {
+		return nil
+	}
+	_, err := hostport.Parse(text, DefaultPort)
+	return err
 }
 
 // Validate returns all problems, joined, each beginning with its key.
@@ -101,13 +110,13 @@ func (c Config) Validate() error {
 func (c Config) validatePorts(bad func(key, format string, args ...any)) {
 	for _, p := range []struct {
 		key  string
-		addr netip.AddrPort
+		addr hostport.Local
 	}{{"listen", c.Listen}, {"metrics-listen", c.MetricsListen}} {
-		if p.addr.IsValid() && p.addr.Port() == 0 {
+		if p.addr.Addr.IsValid() && p.addr.Port == 0 {
 			bad(p.key, "%s has no port", p.addr)
 		}
 	}
-	if _, err := c.parseAdvertise(); err != nil {
+	if err := ValidateAdvertise(c.Advertise); err != nil {
 		bad("advertise", "%v", err)
 	}
 	if w := c.Web.Listen; w.IsValid() {
@@ -116,11 +125,13 @@ func (c Config) validatePorts(bad func(key, format string, args ...any)) {
 			bad("web.listen", "%s is not an IPv4 loopback address such as 127.0.0.1:9643 (from elsewhere: ssh -L 9643:127.0.0.1:9643 HOST)", w)
 		case w.Port() == 0:
 			bad("web.listen", "%s has no port", w)
-		case w == c.MetricsListen:
+		case w == c.MetricsAddress():
 			bad("web.listen", "%s is already used by metrics-listen", w)
 		}
 	}
-	if c.MetricsListen.IsValid() && c.MetricsListen == c.Listen {
+	metrics, listen := c.MetricsListen, c.Listen
+	metrics.Port, listen.Port = c.MetricsPort(), c.ListenPort()
+	if c.MetricsListen != (hostport.Local{}) && metrics == listen {
 		bad("metrics-listen", "%s is already used as the node-to-node port", c.MetricsListen)
 	}
 }

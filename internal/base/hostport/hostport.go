@@ -1,5 +1,5 @@
-// Package hostport parses a node's address, which is an IP address or a DNS name with a port. The agent and the CLI use
-// it. Its only function is Parse, in hostport.go.
+// Package hostport parses a node's address, which is an IP address or a DNS name with a port, and the settings that name
+// an address of this host. The agent and the CLI use it. Start reading at hostport.go.
 package hostport
 
 import (
@@ -34,9 +34,18 @@ func Parse(text string, defaultPort uint16) (string, error) {
 	case ip.IsValid():
 		host = ip.Unmap().String()
 	}
+	port, err := parsePort(text, portText)
+	if err != nil {
+		return "", err
+	}
+	return net.JoinHostPort(host, strconv.Itoa(int(port))), nil
+}
+
+// parsePort reads the port of the address in text.
+func parsePort(text, portText string) (uint16, error) {
 	port, err := strconv.ParseUint(portText, 10, 16)
 	if err != nil || port == 0 {
-		return "", fmt.Errorf("%s: the port must be between 1 and 65535", text)
+		return 0, fmt.Errorf("%s: the port must be between 1 and 65535", text)
 	}
-	return net.JoinHostPort(host, strconv.FormatUint(port, 10)), nil
+	return uint16(port), nil
 }

@@ -9,11 +9,12 @@ import (
 )
 
 // OwnName answers requests that call this machine by an address or by a name that is
-// its own: see Host. domains returns the domains that may follow the host name.
-func OwnName(node string, domains func() []string, next http.Handler) http.Handler {
+// its own: see Host. nodeNames returns the node's names, and domains the domains that may follow the host name.
+func OwnName(nodeNames, domains func() []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, _ := Host(r)
-		if name != "" && name != "localhost" && !strings.EqualFold(name, node) && !hasName(name, "/etc/hosts", domains) {
+		isNode := slices.ContainsFunc(nodeNames(), func(own string) bool { return strings.EqualFold(name, own) })
+		if name != "" && name != "localhost" && !isNode && !hasName(name, "/etc/hosts", domains) {
 			http.Error(w, fmt.Sprintf("%.80q is not a known name of this machine\nuse its IP address or host name, or add the name to its /etc/hosts", name),
 				http.StatusMisdirectedRequest)
 			return

@@ -17,7 +17,7 @@ func TestOwnName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := OwnName("db-7", func() []string { return nil }, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	h := OwnName(func() []string { return []string{"db-7"} }, func() []string { return nil }, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for _, tc := range []struct {
 		host string
 		want int

@@ -6,11 +6,8 @@
 package discovery
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
-	"net/netip"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -20,7 +17,6 @@ import (
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/ipam"
 )
 
@@ -35,7 +31,6 @@ type Discovery struct {
 	recordChanged chan struct{} // signalled when that address has changed
 
 	// ConfigurePort sets these fields. They stay zero if the node has no node-to-node port.
-	listens       listenPlace
 	prober        *candidates.Prober
 	ownCandidates atomic.Pointer[[]string] // the addresses announced on each new connection
 }
@@ -47,7 +42,6 @@ func New(m *membership.Member) *Discovery {
 
 // Serve starts the background tasks in g. They run until ctx ends.
 func (d *Discovery) Serve(ctx context.Context, g *errgroup.Group) {
-	g.Go(func() error { return d.followAddress(ctx) })
 	if d.member.Port == nil {
 		return
 	}
@@ -56,81 +50,6 @@ func (d *Discovery) Serve(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return d.restoreAddress(ctx) })
 	g.Go(func() error { return d.offerConnections(ctx) })
 	g.Go(func() error { return d.keepRelay(ctx) })
-}
-
-// addressInterval is the time between checks of the host's address.
-const addressInterval = time.Second
-
-// listenPlace is an address of the node-to-node port, with the interfaces that receive its packets.
-type listenPlace struct {
-	at      netip.AddrPort
-	uplinks string // empty if the host lacks the address
-}
-
-// placeOf returns the place of a listen address. A wildcard stands for the source address of the default route.
-func placeOf(at netip.AddrPort) listenPlace {
-	addr := at.Addr()
-	switch addr {
-	case netip.IPv4Unspecified():
-		addr = hostaddr.Outward()
-	case netip.IPv6Unspecified():
-		addr = cmp.Or(hostaddr.Outward(), hostaddr.OutwardIPv6())
-	}
-	return listenPlace{at, strings.Join(hostaddr.Uplinks(addr), " ")}
-}
-
-// AddressArrived reports whether the node has started before the host had an address, and the host has one now. The
-// node is then about to restart.
-func (d *Discovery) AddressArrived() bool {
-	return d.listens.uplinks == "" && d.wantedPlace().uplinks != ""
-}
-
-// followAddress restarts the node when it should listen at another address. It also restarts the node when the address
-// moves to another interface, because forwarding must be enabled on that interface. Running containers are not affected.
-//
-// The default route may change temporarily, so a change must be seen in two consecutive checks.
-func (d *Discovery) followAddress(ctx context.Context) error {
-	var seen listenPlace
-	changed, stop := hostaddr.Monitor(ctx)
-	defer stop()
-	for settled := false; chans.Wait(ctx, chans.NextTick(addressInterval)); {
-		if !changed() && settled {
-			continue
-		}
-		now := d.wantedPlace()
-		settled = now == d.listens && now.uplinks != ""
-		if now == d.listens || now.uplinks == "" {
-			seen = listenPlace{}
-			continue
-		}
-		if now != seen {
-			seen = now
-			continue
-		}
-		d.log.Info("the host's node-to-node address has changed: listening on the new address",
-			"was", d.listens.at, "on", d.listens.uplinks, "is", now.at, "now_on", now.uplinks)
-		d.member.StartAnew()
-		break
-	}
-	return nil
-}
-
-// wantedPlace returns where the node should listen now. The node keeps its address while any interface has it, unless
-// the host has gained the address that the setting "advertise" names. An address set with --listen is never replaced.
-func (d *Discovery) wantedPlace() listenPlace {
-	if d.listens.at.Addr().IsUnspecified() && d.listens.uplinks != "" {
-		return d.listens // A wildcard needs only the host's first address, which the node then publishes.
-	}
-	if configured := d.member.Config().Listen; configured.IsValid() {
-		return placeOf(configured)
-	}
-	present := placeOf(d.listens.at)
-	preferred := d.member.ListenAddress()
-	isAdvertised := d.member.Config().AdvertiseCandidate() != "" && preferred.Addr() == d.member.Advertised().Addr()
-	if present.uplinks == "" || isAdvertised {
-		return placeOf(preferred)
-	}
-	return present
 }
 
 // Applied must be called on the store's goroutine after each log entry.

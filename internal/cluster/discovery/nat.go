@@ -51,10 +51,9 @@ func (d *Discovery) FindMe(ctx context.Context, c peerapi.Caller, address string
 
 // ConfigurePort creates the prober and connects it to the port that is about to open.
 func (d *Discovery) ConfigurePort(c *peer.Config) {
-	d.listens = placeOf(c.Listen)
 	d.setOwnCandidates()
 	d.prober = candidates.NewProber(candidates.ProberConfig{
-		Own: c.Listen, Advertise: d.member.Config().AdvertiseCandidate(), Status: d.member.NATStatus(), Logger: d.log,
+		Own: d.member.OfferedAddress(), Advertise: d.member.AdvertiseCandidate(), Status: d.member.NATStatus(), Logger: d.log,
 		Servers: d.member.Servers, FindMe: d.findMe, Role: d.raftRole, MayPublish: d.mayPublish, Resolve: candidates.Resolve, Changed: d.statusChanged,
 	})
 	c.OnObserved, c.OnDialled = d.prober.Observed, d.prober.Dialled
@@ -64,7 +63,7 @@ func (d *Discovery) ConfigurePort(c *peer.Config) {
 // setOwnCandidates updates the addresses that this node announces on each new connection.
 func (d *Discovery) setOwnCandidates() {
 	own := []string{d.member.Advertised().String(), d.member.LocalAddress().String()}
-	if name := d.member.Config().AdvertiseCandidate(); candidates.IsName(name) {
+	if name := d.member.AdvertiseCandidate(); candidates.IsName(name) {
 		own = append(own, name)
 	}
 	own = slices.Compact(own)

@@ -88,6 +88,9 @@ func (a *Admitter) Join(ctx context.Context, r peerapi.JoinRequest) (peerapi.Joi
 	if err != nil {
 		return peerapi.JoinAnswer{}, api.Errorf(api.CodeInvalid, "certificate request: %v", err)
 	}
+	if err := a.member.AdoptAddress(peer.JoinedAt(ctx), peer.JoinerOf(ctx)); err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
 	answer, err := a.admitJoin(ctx, r, req.KeyHash, now)
 	if errors.Is(err, ipam.ErrNoAvailableSubnets) {
 		err = a.explainFullRange(ctx, err)

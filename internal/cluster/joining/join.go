@@ -39,13 +39,12 @@ func (j *Joiner) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "no token: pass --token-file FILE, or --token-file - for standard input").
 			WithHint("create a token on a server: `stellar cluster token create`")
 	}
-	j.self.ResolveAdvertised(ctx)
 	token, err := pki.ParseToken(s.Token.Reveal())
 	if err != nil {
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "%v", err)
 	}
 	if j.self.IsRouter() {
-		return j.joinAsRouter(ctx, token, s)
+		return j.entering(ctx, s.Address, func() (api.Joined, error) { return j.joinAsRouter(ctx, token, s) })
 	}
 	if j.self.HasCluster() {
 		return j.joinAgain(ctx, token, s)
@@ -61,9 +60,37 @@ func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec, r
 	if err := j.refuseLeftovers(ctx, s.Replace != ""); err != nil {
 		return api.Joined{}, err
 	}
+	server := s.Address
+	if reached.IsValid() {
+		server = "" // The machine keeps the address at which it was dialled.
+	}
+	return j.entering(ctx, server, func() (api.Joined, error) { return j.listenAndJoin(ctx, token, s, reached) })
+}
+
+// entering calls enter with this node's address set to the one by which it reaches server, which may be empty. If enter
+// fails, the node has its former address again.
+func (j *Joiner) entering(ctx context.Context, server string, enter func() (api.Joined, error)) (api.Joined, error) {
+	var home membership.Home
+	if found, _ := candidates.Resolve(ctx, server); len(found) > 0 { // The request reports a name that does not resolve.
+		home.Toward = found[0].Addr()
+	}
+	undo, err := j.self.SettleAddress(home)
+	if err != nil {
+		return api.Joined{}, err
+	}
+	j.self.ResolveAdvertised(ctx)
+	joined, err := enter()
+	if err != nil {
+		undo()
+	}
+	return joined, err
+}
+
+// listenAndJoin opens the node-to-node port, asks for admission, and creates the store.
+func (j *Joiner) listenAndJoin(ctx context.Context, token pki.Token, s api.JoinSpec, reached netip.AddrPort) (api.Joined, error) {
 	at := j.self.ListenAddress()
 	if !at.IsValid() {
-		return api.Joined{}, api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(membership.ListenHint())
+		return api.Joined{}, j.self.NoAddressError()
 	}
 	if at.Addr().Is6() && !hostaddr.Outward().IsValid() {
 		return api.Joined{}, api.Errorf(api.CodeConflict, "this machine has no routable IPv4 address, which its containers need for egress").
@@ -191,7 +218,7 @@ func (j *Joiner) requestJoin(ctx context.Context, tls *pki.Store, request func(p
 	defer hc.CloseIdleConnections()
 	answer, err := j.sendJoin(ctx, peerapi.NewClient(hc, "https://"+s.Address, s.Address), peerapi.JoinRequest{
 		TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: j.id.ID, Name: j.id.Name, MachineID: j.id.RegisteredMachine(),
-		Address: j.addressFor(s.Address), Version: string(j.self.Registration().Version), Mode: mode, ModeImplied: implied,
+		Address: j.self.Registration().Address, Version: string(j.self.Registration().Version), Mode: mode, ModeImplied: implied,
 		HostRanges: hostRanges(j.host, j.log), Replace: s.Replace, Former: j.formerID(), Time: time.Now(), Follow: s.Follow, Router: j.self.IsRouter(),
 		Certificate: proof.Certificate, Proof: proof.Signature, Callback: callback,
 	})
@@ -221,12 +248,13 @@ const (
 	joinInterval = time.Second
 )
 
-// retryJoin sends a join request, and retries if it fails because the leader changed. The request is idempotent.
+// retryJoin sends a join request, and retries if it fails because the leader changed, or because the server restarts after
+// it has asked for a retry. The request is idempotent.
 func retryJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
-	for deadline := time.Now().Add(joinTimeout); ; {
+	for deadline, isRetry := time.Now().Add(joinTimeout), false; ; isRetry = true {
 		answer, err := c.Join(ctx, r)
 		code := api.CodeOf(err)
-		retryable := code == api.CodeNoLeader || code == api.CodeUnknownOutcome
+		retryable := code == api.CodeNoLeader || code == api.CodeUnknownOutcome || isRetry && code == api.CodeUnreachable
 		if !retryable || time.Now().After(deadline) {
 			return answer, err
 		}

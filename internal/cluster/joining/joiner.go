@@ -110,6 +110,9 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	if err := failpoint.Err(failpoint.InitKeys); err != nil {
 		return err
 	}
+	if _, err := j.self.SettleAddress(membership.Home{}); err != nil {
+		return err
+	}
 	j.self.ResolveAdvertised(ctx)
 	cfg := j.self.StoreConfig()
 	if j.self.Advertised().IsValid() {

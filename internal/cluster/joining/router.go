@@ -4,33 +4,14 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"net"
-	"net/netip"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/atomicfile"
-	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
 )
-
-// addressFor returns the address that this machine reports when it joins through server. A router may have no default
-// route; it then reports the source address of its route to the server.
-func (j *Joiner) addressFor(server string) string {
-	own := j.self.Registration().Address
-	if own != "" || !j.self.IsRouter() {
-		return own
-	}
-	c, err := net.Dial("udp", server) // sends nothing
-	if err != nil {
-		return ""
-	}
-	defer c.Close()
-	at, _ := netip.ParseAddrPort(c.LocalAddr().String())
-	return netip.AddrPortFrom(at.Addr(), config.DefaultPort).String()
-}
 
 // joinAsRouter joins the cluster as an infrastructure router. A router may join repeatedly, because it has no state to
 // lose.

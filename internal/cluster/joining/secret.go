@@ -30,7 +30,6 @@ func (j *Joiner) JoinBySecret(ctx context.Context, s api.JoinSpec, reached netip
 			return api.Joined{}, err
 		}
 	}
-	j.self.ResolveAdvertised(ctx)
 	return j.joinNew(ctx, token, s, reached)
 }
 

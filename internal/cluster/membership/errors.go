@@ -49,11 +49,6 @@ func FixOf(err error) string {
 	return ""
 }
 
-// ListenHint returns the hint for a host without an address that other nodes can dial.
-func ListenHint() string {
-	return "add a default route, or name the address: " + hint.SetConfig("listen", "IP:9640").Quoted()
-}
-
 // PortTakenHint is for a node-to-node port that cannot be opened.
 func PortTakenHint(at netip.AddrPort) string {
 	return fmt.Sprintf("%s names the program that has the port; to use another: %s",

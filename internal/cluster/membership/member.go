@@ -79,10 +79,13 @@ func (n *Member) Serve(ctx context.Context, g *errgroup.Group) {
 		defer close(ended)
 		return n.Store.Run(ctx)
 	})
+	g.Go(func() error { return n.followAddress(ctx) })
 	if n.Port == nil {
 		return
 	}
 	g.Go(func() error { return n.servePort(ctx, ended) })
+	g.Go(func() error { return n.listenAtPublic(ctx) })
+	g.Go(func() error { return n.listenUntilFirstJoin(ctx) })
 	g.Go(func() error { return n.enforceMembership(ctx) })
 	g.Go(func() error { return n.keepCandidates(ctx) })
 	g.Go(func() error {

@@ -24,22 +24,20 @@ func (n *Member) openPort(ctx context.Context) (err error) {
 	if n.TLS, err = n.UseTLS("restore them, or join again as a new node"); err != nil {
 		return err
 	}
-	listen := n.ListenAddress()
-	if !listen.IsValid() {
-		n.log.Warn("no node-to-node address yet: there is no default route, and --listen is not set")
+	wanted := n.wantedPlace()
+	if !wanted.local().IsValid() {
+		n.log.Warn("no node-to-node address yet", "err", n.NoAddressError())
 		return nil
 	}
-	if n.LocalAddress().Addr().IsUnspecified() {
-		n.log.Warn("no node-to-node address yet: there is no default route, and --listen is a wildcard")
-		return nil
-	}
-	l, err := n.listener(ctx, listen)
+	l, err := n.listener(ctx, wanted.listen)
 	if err != nil {
 		return err
 	}
+	n.opened.Store(&wanted)
+	n.rememberHome(wanted.own)
 	n.ResolveAdvertised(ctx)
 	cfg := peer.Config{
-		Listen: listen, Listener: l, Advertise: n.LocalAddress(), TLS: n.TLS, Logger: n.log, Start: n.start,
+		Listen: wanted.listen, Listener: l, Advertise: n.LocalAddress(), TLS: n.TLS, Logger: n.log, Start: n.start,
 		Generation: n.Greeting, Admit: n.Admit, OnRequest: n.recordRequest, Candidates: n.Book, Route: n.route,
 	}
 	n.Hooks.ConfigurePort(&cfg)

@@ -15,7 +15,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/http"
-	"net/netip"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -111,12 +110,13 @@ type Self struct {
 
 	fence     fenceState
 	contact   *contact
-	certs     atomic.Pointer[pki.Store]  // nil before the node belongs to a cluster
-	preferred atomic.Pointer[netip.Addr] // see PreferAddress
-	listening pendingListener            // the socket that a join has opened
-	verified  bool                       // the store was found intact when this process began
-	broken    error                      // non-nil if a store exists but cannot be used
-	router    bool                       // this machine is an infrastructure router
+	certs     atomic.Pointer[pki.Store] // nil before the node belongs to a cluster
+	listed    atomic.Pointer[Home]      // see PreferListed
+	opened    atomic.Pointer[place]     // nil before the node-to-node port opens
+	listening pendingListener           // the socket that a join has opened
+	verified  bool                      // the store was found intact when this process began
+	broken    error                     // non-nil if a store exists but cannot be used
+	router    bool                      // this machine is an infrastructure router
 }
 
 // Load reads this node's identity from the data directory, or creates a new identity. The caller must have locked the

@@ -52,6 +52,17 @@ func JoinerOf(ctx context.Context) netip.Addr {
 	return netip.Addr{}
 }
 
+// JoinedAt returns the address of this host that a request to join has arrived at. Like JoinerOf, it returns the zero value
+// for a request that did not come from a joining machine itself.
+func JoinedAt(ctx context.Context) netip.Addr {
+	c, ok := ctx.Value(callerKey{}).(*conn)
+	if !ok || c.peer.Protocol != Join {
+		return netip.Addr{}
+	}
+	local, _ := c.raw.LocalAddr().(*net.TCPAddr) // A nil address has the zero AddrPort.
+	return local.AddrPort().Addr().Unmap()
+}
+
 // refusalPause is how long a joining machine that connects too often waits for its refusal.
 // It keeps one of its address's places among the handshakes until then, so that a flood is
 // turned away there, where it costs least.

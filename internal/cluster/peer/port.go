@@ -84,6 +84,17 @@ func ListenAhead(ctx context.Context, at netip.AddrPort) (net.Listener, error) {
 	return lc.Listen(ctx, "tcp", at.String())
 }
 
+// ListenOn is ListenAhead for the connections that arrive by one interface. The kernel refuses all others, such as those of this
+// host's containers, whatever the firewall says.
+func ListenOn(ctx context.Context, at netip.AddrPort, device string) (net.Listener, error) {
+	lc := net.ListenConfig{KeepAliveConfig: keepAlive, Control: func(network, address string, c syscall.RawConn) error {
+		var refused error
+		err := c.Control(func(fd uintptr) { refused = unix.BindToDevice(int(fd), device) })
+		return errors.Join(err, refused, smallSegments(network, address, c), setOption(c, unix.SOL_IP, unix.IP_FREEBIND, 1))
+	}}
+	return lc.Listen(ctx, "tcp", at.String())
+}
+
 // New opens the port, so that its address is known and a taken one is an error
 // here, but accepts nothing before Run. Close is for a Port that is never run.
 func New(cfg Config) (*Port, error) {
@@ -132,7 +143,7 @@ func (p *Port) Run(ctx context.Context) error {
 	servers.Go(func() { p.serveHTTP(api, p.apiQueue) })
 	servers.Go(func() { p.serveHTTP(join, p.joinQueue) })
 	defer context.AfterFunc(ctx, p.stopListening)()
-	p.accept()
+	p.accept(p.listener, &p.wg)
 	p.stopListening()
 	// First those that have not been heard yet, then the requests that run, then
 	// whatever is left.
@@ -144,15 +155,25 @@ func (p *Port) Run(ctx context.Context) error {
 	return nil
 }
 
+// ServeAlso serves the connections of a further listener until ctx ends, and then closes the listener. Connections that
+// are established stay open.
+func (p *Port) ServeAlso(ctx context.Context, l net.Listener) {
+	var handshakes sync.WaitGroup
+	defer handshakes.Wait()
+	handshakes.Go(func() { p.accept(l, &handshakes) })
+	<-ctx.Done()
+	_ = l.Close() // Only a second Close fails.
+}
+
 // accept takes connections in until the listener is closed.
-func (p *Port) accept() {
+func (p *Port) accept(l net.Listener, handshakes *sync.WaitGroup) {
 	failures := 0
 	for {
-		c, err := p.listener.Accept()
+		c, err := l.Accept()
 		switch {
 		case err == nil:
 			failures = 0
-			p.wg.Go(func() { p.serve(c) })
+			handshakes.Go(func() { p.serve(c) })
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:

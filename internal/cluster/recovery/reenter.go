@@ -64,7 +64,7 @@ func (w *Watcher) ReenterRaft(ctx context.Context) error {
 // requestReentry asks the other members in turn, until the leader has added this node.
 func (w *Watcher) requestReentry(ctx context.Context) error {
 	if w.member.Port == nil {
-		return api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(membership.ListenHint())
+		return w.member.NoAddressError()
 	}
 	for id, address := range w.member.Others() {
 		accepted, err := w.claimSeat(ctx, w.member.Client(id, address))

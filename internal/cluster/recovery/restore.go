@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/pki"
@@ -39,9 +40,22 @@ const newIDFile = "new-id"
 //
 // If the cluster still has a leader and force is false, RestoreServer restores nothing and names that leader in its
 // result. An error also leaves the data directory unchanged.
-func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (api.RestoredServer, error) {
+func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (out api.RestoredServer, err error) {
 	if err := l.checkRestorable(ctx, b); err != nil {
 		return api.RestoredServer{}, err
+	}
+	link := b.state.LinkOf(b.Server)
+	undo, err := l.self.SettleAddress(membership.Home{Toward: link, KeepsPublic: membership.HasPublic(b.Server) && !candidates.Public(link)})
+	if err != nil {
+		return api.RestoredServer{}, stagingError(err)
+	}
+	defer func() {
+		if err != nil || out.Leader != "" {
+			undo()
+		}
+	}()
+	if !l.self.ListenAddress().IsValid() {
+		return api.RestoredServer{}, l.self.NoAddressError()
 	}
 	defer l.discardStaging()
 	id := l.identityFrom(b)
@@ -56,7 +70,7 @@ func (l *Local) RestoreServer(ctx context.Context, b *Backup, force bool) (api.R
 	if found.refusal != "" {
 		return api.RestoredServer{}, api.Errorf(api.CodeConflict, "%s", refusedRestore(id.Name, found.refusal)).WithHint(refusedRestoreFix)
 	}
-	out := api.RestoredServer{Cluster: b.Info.Cluster, Node: id.Name, Address: l.self.Advertised().String()}
+	out = api.RestoredServer{Cluster: b.Info.Cluster, Node: id.Name, Address: l.self.Advertised().String()}
 	if found.leader != "" && !force {
 		out.Leader = found.leader
 		return out, nil
@@ -103,8 +117,6 @@ func (l *Local) checkRestorable(ctx context.Context, b *Backup) error {
 	case l.self.HasCluster():
 		return api.Errorf(api.CodeConflict, "this machine already is server %s, and its store is intact", l.self.Identity().Name).
 			WithHint("`stellar status` shows the progress of a restore; to undo changes made since the backup: stellar raft snapshot restore FILE")
-	case !l.self.ListenAddress().IsValid():
-		return api.Errorf(api.CodeConflict, "this host has no address that other nodes can dial").WithHint(membership.ListenHint())
 	}
 	left, err := l.host.Leftovers(ctx)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/feature"
@@ -41,11 +42,13 @@ type Facts struct {
 	Address    netip.AddrPort // of this host, at which other nodes' connections arrive; zero: not known
 	Advertised netip.AddrPort // that they dial; zero: not known
 	Listen     netip.AddrPort // of the agent; zero: not known
-	DNS        netip.Addr     // of Stellar's DNS server; zero: switched off
-	Server     bool           // this node is a member of Raft
-	OutOfRaft  bool           // this node was removed from Raft, which explains why it has no leader
-	Takeover   string         // what to do if the missing voters never return; "": unknown
-	TunnelPort uint16         // UDP; 0: not known
+	// Unmatched holds the settings whose interface or range matches no address of this host, by key.
+	Unmatched  map[string]hostport.Local
+	DNS        netip.Addr // of Stellar's DNS server; zero: switched off
+	Server     bool       // this node is a member of Raft
+	OutOfRaft  bool       // this node was removed from Raft, which explains why it has no leader
+	Takeover   string     // what to do if the missing voters never return; "": unknown
+	TunnelPort uint16     // UDP; 0: not known
 	Peers      []Peer
 	Clients    []Client // that connect to this node
 

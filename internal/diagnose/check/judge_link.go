@@ -3,6 +3,7 @@ package check
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -33,6 +34,10 @@ func (j *judgement) links() {
 		case !l.Running():
 			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, has no carrier", name), cause.FixCarrier(name))
 		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(f.Unmatched)) {
+		j.error(cause.NodeAddress, key, fmt.Sprintf("no address of this host matches %s, the setting %s", f.Unmatched[key], key),
+			"give the host such an address, or change the setting: "+hint.SetConfig(key, "INTERFACE").String())
 	}
 	// The snapshot has IPv4 addresses only.
 	if a := f.Address.Addr(); a.Is4() && f.Addrs != nil && !slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {

@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/feature"
 	"stellar.io/stellar/routes"
@@ -191,5 +192,15 @@ func TestAdvertisesAnotherOwnAddress(t *testing.T) {
 		if got := codesOf(Judge(f)); !slices.Equal(got, want) {
 			t.Errorf("listening at %s: %v", listen, got)
 		}
+	}
+}
+
+func TestSettingMatchesNoAddress(t *testing.T) {
+	t.Parallel()
+	f := healthy()
+	f.Unmatched = map[string]hostport.Local{"metrics-listen": {Interface: "eth7"}}
+	found := Judge(f)
+	if len(found) != 1 || found[0].Code != cause.NodeAddress || !strings.Contains(found[0].Message, "matches eth7, the setting metrics-listen") {
+		t.Errorf("findings: %+v", found)
 	}
 }

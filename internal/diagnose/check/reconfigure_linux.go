@@ -14,6 +14,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/base/hostport"
+	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/routes"
 )
@@ -21,24 +23,34 @@ import (
 // ConfigChange returns an error with a hint if the new configuration would prevent the agent from starting on this
 // host. It ignores unchanged keys, so that the user can correct several bad keys one at a time.
 func ConfigChange(old, next config.Config) error {
+	hosts := hostaddr.Chooser{Tunnel: next.Tunnel.Interface}
+	here := next
+	here.Listen, here.MetricsListen = hosts.Resolve(next.Listen, netip.Addr{}), hosts.Resolve(next.MetricsListen, netip.Addr{})
+	// If "listen" is not configured, the agent may use any address of the host.
+	peers := netip.AddrPortFrom(cmp.Or(here.Listen.Addr, netip.IPv6Unspecified()), next.ListenPort())
+	metrics := here.MetricsAddress()
 	switch {
 	case next.Bridge != old.Bridge:
 		return bridgeRenamable(old.Bridge, next.Bridge)
-	case next.Listen != old.Listen:
-		// Check only the port. If the host lacks the IP address, the agent just waits for the address to appear.
-		return portFree(next.Listen, next.MetricsListen, next.Web.Listen)
+	case next.Listen != old.Listen && next.Listen != (hostport.Local{}):
+		// If the host lacks a literal IP address, the agent just waits for the address to appear.
+		return cmp.Or(patternMatched(here.Listen), portFree(peers, metrics, next.Web.Listen))
 	case next.MetricsListen != old.MetricsListen:
-		return cmp.Or(portFree(next.MetricsListen, peerPortOf(next), next.Web.Listen), addressOnHost(next.MetricsListen))
+		return cmp.Or(patternMatched(here.MetricsListen), portFree(metrics, peers, next.Web.Listen), addressOnHost(metrics))
 	case next.Web.Listen != old.Web.Listen:
-		return portFree(next.Web.Listen, peerPortOf(next), next.MetricsListen)
+		return portFree(next.Web.Listen, peers, metrics)
+	case next.Advertise != old.Advertise && next.AdvertiseCandidate() == "":
+		return patternMatched(hosts.Resolve(next.AdvertisePattern(), netip.Addr{}))
 	}
 	return nil
 }
 
-// peerPortOf returns the address on which the agent listens for other nodes. If "listen" is not configured, the agent
-// may use any address of the host, so the result is the wildcard address with the default port.
-func peerPortOf(c config.Config) netip.AddrPort {
-	return cmp.Or(c.Listen, netip.AddrPortFrom(netip.IPv6Unspecified(), config.DefaultPort))
+// patternMatched returns an error if an interface's name or a range has resolved to no address.
+func patternMatched(resolved hostport.Local) error {
+	if !resolved.IsPattern() || resolved.Addr.IsValid() {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "no address of this host matches %s", resolved).WithHint("`ip -brief address` lists this host's addresses")
 }
 
 // portFree returns an error if the wanted address conflicts with one of agentListeners or with another program's

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )
@@ -37,6 +38,11 @@ func TestConfigChange(t *testing.T) {
 		{"listen", "[::]:9100", "listens on port 9100"},
 		{"listen", "0.0.0.0:9642", "another listener"},
 		{"listen", "192.0.2.9:9640", ""},
+		{"listen", "192.0.2.0/24", ""},
+		{"listen", "eth7", "no address of this host matches eth7"},
+		{"advertise", "10.0.0.0/8", "no address of this host matches"},
+		{"metrics-listen", "lo:9100", "listens on port 9100"},
+		{"metrics-listen", "eth7", "no address of this host matches eth7"},
 		{"bridge", "docker0", "not Stellar's bridge"},
 		{"bridge", "lo", "not Stellar's bridge"},
 		{"bridge", "former0", ""},
@@ -66,7 +72,7 @@ func TestConfigChange(t *testing.T) {
 
 	// One bad key does not block the change of another.
 	old := config.DefaultConfig()
-	old.MetricsListen = netip.MustParseAddrPort("127.0.0.1:9100")
+	old.MetricsListen = hostport.At(netip.MustParseAddrPort("127.0.0.1:9100"))
 	next := old
 	next.MTU = 1400
 	if err := host.Do(func() error { return ConfigChange(old, next) }); err != nil {

@@ -19,10 +19,13 @@ import (
 	"stellar.io/stellar/internal/linux/procfs"
 )
 
+// Only a default route leads to these addresses, which are reserved for documentation.
+var internetIPv4, internetIPv6 = netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")
+
 // Outward returns the source address of the host's outgoing IPv4 traffic. If that traffic goes through a VPN, Outward
 // prefers the physical interface's address, because the VPN may disconnect and other nodes may not be in it.
 func Outward() netip.Addr {
-	a := sourceAddrFor(net.Dialer{}, "192.0.2.1:9")
+	a := stableSourceFor(internetIPv4)
 	if name := InterfaceOf(a); name == "" || isWire(name) {
 		return a
 	}
@@ -42,13 +45,7 @@ func Outward() netip.Addr {
 // OutwardIPv6 returns the source address of the host's outgoing IPv6 traffic, preferring stable addresses to temporary
 // ones.
 func OutwardIPv6() netip.Addr {
-	const preferPublic = 2 // IPV6_PREFER_SRC_PUBLIC
-	stable := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
-		return c.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_ADDR_PREFERENCES, preferPublic) // only a preference
-		})
-	}}
-	if a := sourceAddrFor(stable, "[2001:db8::1]:9"); a.IsGlobalUnicast() {
+	if a := stableSourceFor(internetIPv6); a.IsGlobalUnicast() {
 		return a
 	}
 	return netip.Addr{}
@@ -68,10 +65,17 @@ func defaultInterfaces() []string {
 	return names
 }
 
-// sourceAddrFor returns the source address that the kernel would choose to reach the given external address.
-func sourceAddrFor(d net.Dialer, outside string) netip.Addr {
+// stableSourceFor returns the source address that the kernel would choose to reach target, preferring stable IPv6
+// addresses to temporary ones.
+func stableSourceFor(target netip.Addr) netip.Addr {
+	const preferPublic = 2 // IPV6_PREFER_SRC_PUBLIC
+	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) {
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_ADDR_PREFERENCES, preferPublic) // only a preference
+		})
+	}}
 	// Connecting a datagram socket sends nothing; the kernel only picks the address.
-	c, err := d.Dial("udp", outside)
+	c, err := d.Dial("udp", netip.AddrPortFrom(target, 9).String())
 	if err != nil {
 		return netip.Addr{}
 	}

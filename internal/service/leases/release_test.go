@@ -14,6 +14,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/observe/metrics"
 	"stellar.io/stellar/ipam"
@@ -84,7 +85,7 @@ func lone(t *testing.T) (p *Parts, stop func()) {
 		}
 	}
 	cfg := config.DefaultConfig()
-	cfg.DataDir, cfg.NodeName, cfg.Listen = t.TempDir(), "a", netip.MustParseAddrPort("192.0.2.1:9640")
+	cfg.DataDir, cfg.NodeName, cfg.Listen = t.TempDir(), "a", hostport.At(netip.MustParseAddrPort("192.0.2.1:9640"))
 	self, err := membership.Load(membership.Options{Config: cfg, Logger: slog.New(slog.DiscardHandler), Meters: metrics.New(prometheus.NewRegistry())})
 	check(err)
 	sc := self.StoreConfig()

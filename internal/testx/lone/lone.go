@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -26,7 +27,7 @@ const Cluster = "0123456789abcdef0123456789abcdef"
 func Config(t testing.TB) config.Config {
 	cfg := config.DefaultConfig()
 	cfg.DataDir, cfg.NodeName = t.TempDir(), "a"
-	cfg.Listen = netip.MustParseAddrPort("192.0.2.1:9640")
+	cfg.Listen = hostport.At(netip.MustParseAddrPort("192.0.2.1:9640"))
 	return cfg
 }
 

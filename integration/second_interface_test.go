@@ -1,0 +1,191 @@
+//go:build release
+
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx"
+)
+
+// sharedNetwork is a switch for the machines' second interfaces, with the range 192.168.56.0/24.
+type sharedNetwork struct{ *testx.NetNS }
+
+func newSharedNetwork(t *testing.T) sharedNetwork {
+	t.Helper()
+	s := sharedNetwork{testx.NewNetNS(t)}
+	s.Run(t, "sh", "-ec", "ip link add shared type bridge; ip link set shared up")
+	return s
+}
+
+// plug gives the machine the interface eth1 with the address 192.168.56.host.
+func (s sharedNetwork) plug(m *machine, host int) *machine {
+	m.t.Helper()
+	s.Run(m.t, "sh", "-ec", fmt.Sprintf("ip link add p%[1]d type veth peer name eth1 netns %[2]s; ip link set p%[1]d master shared up", host, m.host.Name))
+	m.host.Run(m.t, "sh", "-ec", fmt.Sprintf("ip address add 192.168.56.%d/24 dev eth1; ip link set eth1 up", host))
+	return m
+}
+
+// vagrantMachine has the address 192.168.1.15 behind a NAT of its own, as all others have, and a second interface.
+func (s sharedNetwork) vagrantMachine(in *internet, host int, o nodeOptions) *machine {
+	return s.plug(in.newMachine(o).atSite(in.newSite(host), 15), host)
+}
+
+// listsAddresses waits until `node ls` shows these addresses, in the order of the nodes' names.
+func (m *machine) listsAddresses(want string) {
+	m.t.Helper()
+	m.eventually(m.name+" lists the addresses "+want, func() error {
+		out, err := m.run("node", "ls", "-o", "json")
+		if err != nil {
+			return err
+		}
+		var list struct{ Items []api.Node }
+		if err := json.Unmarshal([]byte(out), &list); err != nil {
+			return err
+		}
+		slices.SortFunc(list.Items, func(a, b api.Node) int { return strings.Compare(a.Name, b.Name) })
+		var got []string
+		for _, n := range list.Items {
+			got = append(got, strings.TrimSuffix(n.Address, ":9640"))
+		}
+		if strings.Join(got, " ") != want {
+			return fmt.Errorf("it lists %s", got)
+		}
+		return nil
+	})
+}
+
+// listensAt waits until a TCP port is open at exactly these addresses, which are sorted.
+func (m *machine) listensAt(port, want string) {
+	m.t.Helper()
+	m.eventually(m.name+" listens at "+want, func() error {
+		var got []string
+		for line := range strings.Lines(m.host.Run(m.t, "ss", "-Hltn", "sport", "=", ":"+port)) {
+			got = append(got, strings.TrimSuffix(strings.Fields(line)[3], ":"+port))
+		}
+		if slices.Sort(got); strings.Join(got, " ") != want {
+			return fmt.Errorf("it listens at %s", got)
+		}
+		return nil
+	})
+}
+
+// dials reports whether a TCP connection from ns to the node-to-node port at addr succeeds.
+func dials(ns *testx.NetNS, addr string) bool {
+	_, err := ns.Output("timeout", "2", "bash", "-c", ": </dev/tcp/"+addr+"/9640")
+	return err == nil
+}
+
+// refusesContainer fails the test if the container reaches the node-to-node port at one of the addresses.
+func (m *machine) refusesContainer(id string, addrs ...string) {
+	m.t.Helper()
+	for _, addr := range addrs {
+		if _, err := m.exec(id, "nc", "-w", "2", addr, "9640", "-e", "true"); err == nil {
+			m.t.Errorf("the container %s reaches %s:9640", id, addr)
+		}
+	}
+}
+
+// TestJoinBySecondInterface: machines whose default routes all have the same address form a cluster without a setting.
+func TestJoinBySecondInterface(t *testing.T) {
+	t.Parallel()
+	in, shared := newInternet(t), newSharedNetwork(t)
+	a, b := shared.vagrantMachine(in, 11, nodeOptions{}), shared.vagrantMachine(in, 12, nodeOptions{})
+	c := shared.vagrantMachine(in, 13, nodeOptions{})
+	dockers := testx.NewNetNS(t)
+	a.host.Run(t, "sh", "-ec", "ip link add docker0 type bridge; ip address add 192.168.99.1/24 dev docker0; ip link set docker0 up;"+
+		"ip link add veth0 type veth peer name eth0 netns "+dockers.Name+"; ip link set veth0 master docker0 up")
+	dockers.Run(t, "sh", "-ec", "ip address add 192.168.99.2/24 dev eth0; ip link set eth0 up; ip route add default via 192.168.99.1")
+	a.startAgent("--init")
+	a.awaitReady()
+	web := a.serve("web")
+
+	a.listensAt("9640", "192.168.1.15 192.168.56.11%eth1")
+	a.refusesContainer("web", "192.168.1.15", "192.168.56.11")
+	dockers.Run(t, "ping", "-c", "1", "192.168.56.11")
+	if dials(dockers, "192.168.56.11") || !dials(b.host, "192.168.56.11") {
+		t.Error("the second address must be open to its network, and closed to Docker's containers")
+	}
+
+	b.startAgent()
+	// `node add` tries the first node's listed address first, and goes on if no server answers there.
+	b.refuses(3, "", "cluster", "join", "192.168.1.15", "--token-file", writeConfig(t, a.token()))
+	b.joinAt(a, "192.168.56.11")
+	c.startAgent("--metrics-listen", "eth1")
+	c.joinAt(a, "192.168.56.11")
+	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.13")
+	awaitVoters(t, []*node{a.node, b.node, c.node})
+	a.listensAt("9640", "192.168.56.11")
+	a.refusesContainer("web", "192.168.56.11", "192.168.56.12")
+	b.serve("db")
+	b.awaitPacket("db", web.Address)
+	b.sees(a, "ready direct alive")
+	b.eventually("a container reads the metrics of c by the node's name", func() error {
+		_, err := b.exec("db", "timeout", "5", "wget", "-qO-", "http://c.node.stellar.internal:9642/metrics")
+		return err
+	})
+
+	// A floating address stands in for the node's own, and is given up when that returns.
+	c.host.Run(t, "sh", "-ec", "sysctl -qw net.ipv4.conf.eth1.promote_secondaries=1; ip address add 192.168.56.200/24 dev eth1; ip address del 192.168.56.13/24 dev eth1")
+	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.200")
+	c.listensAt("9642", "192.168.56.200")
+	c.host.Run(t, "ip", "address", "add", "192.168.56.13/24", "dev", "eth1")
+	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.13")
+	c.listensAt("9642", "192.168.56.13")
+
+	// Without its second network, the node falls back to the address that all machines have.
+	c.host.Run(t, "ip", "address", "flush", "dev", "eth1")
+	c.listensAt("9640", "192.168.1.15")
+	c.host.Run(t, "ip", "address", "add", "192.168.56.13/24", "dev", "eth1")
+	c.listensAt("9640", "192.168.56.13")
+	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.13")
+	awaitVoters(t, []*node{a.node, b.node, c.node})
+	a.eventually("check finds nothing", func() error { return clean(a.checkReport("--all-nodes")) })
+}
+
+// TestFirstNodeKeepsPublicAddress: two servers share a provider's private network, and a home joins from outside.
+func TestFirstNodeKeepsPublicAddress(t *testing.T) {
+	t.Parallel()
+	in, shared := newInternet(t), newSharedNetwork(t)
+	a, b := shared.plug(in.newMachine(nodeOptions{}).atPublic(10), 11), shared.plug(in.newMachine(nodeOptions{}).atPublic(20), 12)
+	home := in.newMachine(nodeOptions{}).atSite(in.newSite(30), 2)
+	a.startAgent("--init")
+	a.awaitReady()
+	b.startAgent()
+	b.joinAt(a, "192.168.56.11")
+	a.listensAt("9640", "192.0.2.10 192.168.56.11")
+	b.sees(a, "ready direct alive")
+
+	a.restart()
+	a.awaitReady()
+	home.startAgent()
+	home.joinAt(a, "192.0.2.10")
+	home.listsAddresses("192.0.2.10 192.168.56.12 192.168.1.2")
+	web := a.serve("web")
+	b.serve("db")
+	home.serve("app")
+	home.awaitPacket("app", web.Address)
+	a.refusesContainer("web", "192.0.2.10", "192.168.56.11")
+	b.refusesContainer("db", "192.0.2.10", "192.168.56.11")
+	a.eventually("check finds nothing", func() error { return clean(a.checkReport()) })
+}
+
+// TestListedBySecondInterface: the two files give a control node and a worker node their addresses in the shared network.
+func TestListedBySecondInterface(t *testing.T) {
+	t.Parallel()
+	in, shared := newInternet(t), newSharedNetwork(t)
+	files := nodeOptions{config: fmt.Sprintf("[cluster]\njoin = ['192.168.56.11']\nfounder = '192.168.56.11'\nsecret-file = %q", writeConfig(t, strings.Repeat("5e", 32)))}
+	a, b := shared.vagrantMachine(in, 11, files), shared.vagrantMachine(in, 12, files)
+	a.startAgent()
+	a.awaitReady()
+	a.listensAt("9640", "192.168.56.11")
+	b.startAgent()
+	b.awaitReady()
+	a.listsAddresses("192.168.56.11 192.168.56.12")
+	b.sees(a, "ready direct alive")
+}

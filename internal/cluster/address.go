@@ -1,4 +1,0 @@
-package cluster
-
-// AddressArrived reports whether the node is about to restart because the host has got its first address.
-func (m *Member) AddressArrived() bool { return m.discovery.AddressArrived() }
