@@ -88,6 +88,9 @@ func TestRemovalVoidsOlderPins(t *testing.T) {
 		if !voids("nas", 1000) || voids("printer", 1) {
 			b.t.Error("without a leader, the removal must void all pins of its own name, and no others")
 		}
+		if b.keeper.RefusePin("nas") == nil || b.keeper.RefusePin("printer") != nil {
+			b.t.Error("exactly the pins that would be void must be refused")
+		}
 
 		b.index.Store(50)
 		wait.Until(b.t, "a later pin counts", func() error {
@@ -96,6 +99,7 @@ func TestRemovalVoidsOlderPins(t *testing.T) {
 			}
 			return nil
 		})
+		b.must(b.keeper.RefusePin("nas"))
 		b.index.Store(60)
 		b.reboot()
 		if !voids("nas", 50) || voids("nas", 51) {

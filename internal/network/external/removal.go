@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/ipam"
 )
 
@@ -37,6 +38,16 @@ func (k *Keeper) VoidsPin(name string, pinned ipam.Revision) bool {
 	removed, wasRemoved := k.current().Removed[name]
 	isUndated := removed == ipam.Revision{}
 	return wasRemoved && (isUndated || pinned.Compare(removed) <= 0)
+}
+
+// RefusePin returns an error while a new pin of the named service would be void, because no leader has dated the removal
+// of an earlier service of that name.
+func (k *Keeper) RefusePin(name string) error {
+	if removed, wasRemoved := k.current().Removed[name]; !wasRemoved || removed != (ipam.Revision{}) {
+		return nil
+	}
+	return api.Errorf(api.CodeNoLeader, "the node of external service %s has not reached the leader since it removed a service of that name", name).
+		WithHint("try again; if this lasts, `stellar status` on that node shows the cause")
 }
 
 // dateRemovals gives each undated removal the cluster's present revision, and reports whether all removals have one. Until

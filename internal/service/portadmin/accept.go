@@ -155,22 +155,26 @@ func (c cluster) refuseUnreachable(f ipam.PortForward) error {
 
 // confirmTarget asks the node of the chosen container for that container's target, which the replicated state may not have
 // whole yet, and whether the container would see its clients. If that node does not answer, the addition stays as it is,
-// and the node enforces the rule about masquerading later.
-func confirmTarget(ctx context.Context, p *service.Parts, add addition, s api.PortForwardSpec) addition {
+// and the node enforces the rule about masquerading later. It fails if the node cannot accept a pin of an external
+// service yet; see external.Keeper.RefusePin.
+func confirmTarget(ctx context.Context, p *service.Parts, add addition, s api.PortForwardSpec) (addition, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var node ipam.Node
 	p.View(func(state *ipam.State) { node, _ = state.Node(add.container.Node) })
 	c, err := p.Relay(ctx, node.ID, node.Address)
 	if err != nil {
-		return add
+		return add, nil
 	}
 	s.Node, s.Network, s.Pin, s.DryRun = add.Node, add.Network, node.Name+"/"+add.container.Owner, true
 	answer, err := c.AddPortForward(ctx, s)
+	if add.Pin.External && api.CodeOf(err) == api.CodeNoLeader {
+		return add, err
+	}
 	if err == nil && answer.Pin.Node == node.Name && answer.Container == add.container.Owner {
 		add.Pin, add.hidesClients = answer.Pin, answer.HidesClients
 	}
-	return add
+	return add, nil
 }
 
 // refuseHiddenClients returns an error if a port would hide its clients from its target without --masquerade.

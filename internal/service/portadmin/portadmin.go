@@ -109,11 +109,14 @@ func (b *Backend) plan(ctx context.Context, p *service.Parts, f ipam.PortForward
 	}
 	if add.container.Node == b.ID {
 		add.hidesClients = p.Forwards.HidesClients(add.container, add.Protocol)
+		if add.Pin.External {
+			err = p.External.RefusePin(add.Pin.Name)
+		}
 	} else if add.container.Node != "" && !forwarded {
-		add = confirmTarget(ctx, p, add, s)
+		add, err = confirmTarget(ctx, p, add, s)
 	}
-	if forwarded {
-		return add, nil
+	if forwarded || err != nil {
+		return add, err
 	}
 	return add, refuseHiddenClients(add)
 }
