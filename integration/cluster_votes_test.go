@@ -96,7 +96,7 @@ func TestReturnAfterRaftRemove(t *testing.T) {
 	returnsByFix(c)
 
 	a.cli("raft", "remove", "-y", worker.name)
-	a.refuses(8, "never votes", "raft", "promote", worker.name)
+	a.refuses(8, "worker node that was removed from Raft", "raft", "promote", worker.name)
 	returnsByFix(worker)
 	sameState(t, nodes)
 }

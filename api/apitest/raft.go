@@ -183,7 +183,7 @@ func (b *Backend) change(method string, c api.RaftChange, do func(ipam.Node) err
 func (b *Backend) PromotePeer(_ context.Context, c api.RaftChange) (api.RaftPeer, error) {
 	return b.change("PromotePeer", c, func(n ipam.Node) error {
 		if n.Role != ipam.RoleServer {
-			return api.Errorf(api.CodeDenied, "%s has the role node and never votes", n.Name)
+			return api.Errorf(api.CodeDenied, "%s is a worker node that was removed from Raft", n.Name)
 		}
 		b.voters[n.ID] = true
 		return nil

@@ -48,7 +48,8 @@ var (
 	promote = memberVerb{
 		name: "promote", short: "Make a server a voter",
 		long: "The server must be reachable and up to date. Servers are normally promoted automatically,\n" +
-			"in pairs; this command promotes one now. A follower is first converted to a server.\n" +
+			"in pairs; this command promotes one now. A worker node first becomes a server, and keeps\n" +
+			"its subnet and its containers.\n" +
 			"A node that the servers cannot dial, such as one behind a NAT, is refused.\n\n" +
 			"It also undoes `stellar raft demote` and `stellar raft remove`. Once five or seven servers\n" +
 			"vote, the leader maintains that number.",

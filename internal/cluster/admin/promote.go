@@ -25,7 +25,7 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 	_, forwarded := server.Forwarded(ctx)
 	outsideRaft := n.Follows() || n.OutOfRaft() || n.Store.QuickStats().Leader == ""
 	switch {
-	case isSelf && forwarded && outsideRaft:
+	case isSelf && forwarded && (outsideRaft || n.hasWorkerCertificate()):
 		return api.RaftPeer{Node: n.Identity().Name, ID: c.Node}, n.enterRaft(ctx)
 	case n.Follows() && !n.InRaft(id):
 		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "this node follows a server and cannot promote").
@@ -42,26 +42,25 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 	return n.promote(ctx, c)
 }
 
-// enterRaft does this node's part of its own promotion, while it is a follower or was removed from Raft.
+// enterRaft does this node's part of its own promotion, while it is a worker node or was removed from Raft.
 func (n *Parts) enterRaft(ctx context.Context) error {
 	// The server that forwarded the request may not know yet that this node is behind a NAT.
 	if n.Hidden() {
 		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT", n.Identity().Name).WithHint(dialHint)
 	}
-	if n.Follows() {
+	switch isWorker := n.hasWorkerCertificate(); {
+	case n.Follows(), isWorker && !n.OutOfRaft():
 		return n.EnterRaft(ctx)
-	}
-	if certificate, _ := n.TLS.Identity(); certificate.Role == ipam.RoleNode {
-		return errNeverVotes(n.Identity().Name)
+	case isWorker: // The operator may only want the node back, and a control node would get the CA's key.
+		return api.Errorf(api.CodeDenied, "%s is a worker node that was removed from Raft", n.Identity().Name).
+			WithHint("`stellar status` on " + n.Identity().Name + " prints the command that brings it back")
 	}
 	return n.ReenterRaft(ctx)
 }
 
-// errNeverVotes refuses a Raft member with the role "node". It could never act as leader, because its certificate does
-// not permit Raft calls.
-func errNeverVotes(name string) error {
-	return api.Errorf(api.CodeDenied, "%s has the role node and never votes", name).
-		WithHint("on " + name + ": `stellar cluster leave`, then join again with a token from `stellar cluster token create --role server`")
+func (n *Parts) hasWorkerCertificate() bool {
+	certificate, _ := n.TLS.Identity()
+	return certificate.Role == ipam.RoleNode
 }
 
 // errAwaitsPair is returned when a node has become eligible, but cannot be the second voter.
@@ -83,7 +82,7 @@ func (n *Parts) promote(ctx context.Context, c api.RaftChange) (api.RaftPeer, er
 			return api.RaftPeer{}, err
 		}
 	}
-	if before.Member(id).ID == "" {
+	if before.Member(id).ID == "" || n.Node(id).Role == ipam.RoleNode {
 		err = n.promoteFollower(ctx, c)
 	} else {
 		err = n.promoteMember(ctx, c, before, wasDemoted)
@@ -109,9 +108,6 @@ func (n *Parts) refusePromotion(q membership.Quorum, m ipam.Node) error {
 	}
 	if err := n.refuseHidden(m); err != nil {
 		return err
-	}
-	if member.ID != "" && m.Role == ipam.RoleNode {
-		return errNeverVotes(m.Name)
 	}
 	if m.Draining && !q.WithVote(m.ID, true).Settled().Member(m.ID).Voter {
 		return api.Errorf(api.CodeConflict, "%s is draining, so the leader would take its vote back", m.Name).WithHint("stellar node drain " + m.Name + " --off")
@@ -141,8 +137,8 @@ const (
 	promotePoll    = 250 * time.Millisecond
 )
 
-// promoteFollower turns a follower into a voting server. It changes the follower's role, tells the follower to join
-// Raft, and grants the vote once the follower has caught up. The call is idempotent. It also brings back a server that
+// promoteFollower turns a worker node into a voting server. It changes the node's role, tells the node to join
+// Raft as a server, and grants the vote once the node has caught up. The call is idempotent. It also brings back a server that
 // was removed from Raft.
 //
 // If the cluster has a single voter, the leader adds new voters only in pairs. In that case, the call for the second

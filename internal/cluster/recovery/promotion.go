@@ -99,8 +99,8 @@ func (l *Local) finishStepBack() error {
 	return os.Remove(l.self.Path(rejoinFile))
 }
 
-// EnterRaft obtains a Raft certificate for a promoted follower and schedules a restart. The node restarts with an empty
-// store and receives the whole state through Raft. EnterRaft returns before the restart.
+// EnterRaft obtains a Raft certificate for a promoted worker node and schedules a restart. A follower restarts with an
+// empty store and receives the whole state through Raft. EnterRaft returns before the restart.
 func (w *Watcher) EnterRaft(ctx context.Context) error {
 	s := w.member.Store.QuickStats()
 	if s.Leader == "" {
@@ -114,8 +114,10 @@ func (w *Watcher) EnterRaft(ctx context.Context) error {
 		return api.Errorf(api.CodeConflict, "the certificate of %s does not allow it to use Raft", w.id.Name).
 			WithHint("run it on a server: stellar raft promote " + w.id.Name)
 	}
-	if _, err := w.beginRejoin(promotedPrefix, s.Leader, s.LeaderAddress); err != nil {
-		return err
+	if w.member.Follows() {
+		if _, err := w.beginRejoin(promotedPrefix, s.Leader, s.LeaderAddress); err != nil {
+			return err
+		}
 	}
 	w.log.Info("this node was promoted to server and is joining Raft")
 	time.AfterFunc(restartDelay, w.member.StartAnew)
