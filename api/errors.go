@@ -29,6 +29,10 @@ const (
 // CodeUnreachable, but a retry cannot succeed.
 var ErrWrongCA = errors.New("the server's CA is not the one in the token")
 
+// ErrRenaming is wrapped by the error of a founding or a join on a host that has been renamed since its agent started. The
+// agent restarts with the new name, and the call can then be repeated. The error's code is CodeNoLeader.
+var ErrRenaming = errors.New("the agent is restarting with its host's new name")
+
 // Error is an error with a code for programs and a hint for people. It wraps
 // the error it was made from.
 type Error struct {

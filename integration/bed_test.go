@@ -139,6 +139,7 @@ type node struct {
 	agentEnv   []string
 	resolvConf string // the file that its agents see as /etc/resolv.conf; "": this machine's
 	hosts      string // likewise for /etc/hosts
+	hostName   string // the name of its agents' host, which then replaces --node-name; "": this machine's
 	mayLog     string // an error that the test brings about; "": none
 
 	awaitsElections bool // see withLeader
@@ -227,8 +228,11 @@ func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 
 func (n *node) args(extra ...string) []string {
 	args := []string{
-		"agent", "--data-dir", filepath.Join(n.dir, "data"), "--run-dir", filepath.Join(n.dir, "run"), "--node-name", n.name,
+		"agent", "--data-dir", filepath.Join(n.dir, "data"), "--run-dir", filepath.Join(n.dir, "run"),
 		"--metrics-listen", "127.0.0.1:9642",
+	}
+	if n.hostName == "" {
+		args = append(args, "--node-name", n.name)
 	}
 	if n.containerd != nil { // a router has none
 		args = append(args, "--containerd-address", n.containerd.Address)
@@ -269,6 +273,9 @@ func (n *node) launch(extra ...string) {
 	if n.hosts != "" {
 		args = append(withBindMount(n.hosts, "/etc/hosts"), args...)
 	}
+	if n.hostName != "" {
+		args = append([]string{"unshare", "--uts", "sh", "-c", `hostname "$0" && exec "$@"`, n.hostName}, args...)
+	}
 	args = slices.Concat(n.host.AsOwner(), args, n.args(extra...))
 	cmd, start := n.host.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = out, out
@@ -279,6 +286,13 @@ func (n *node) launch(extra ...string) {
 	}
 	n.agent, n.ended = cmd, make(chan error, 1)
 	go func(cmd *exec.Cmd, ended chan error) { ended <- cmd.Wait() }(cmd, n.ended)
+}
+
+// renameHost changes the host name that the running agent sees. The node must have a hostName.
+func (n *node) renameHost(name string) {
+	n.t.Helper()
+	n.hostName = name
+	n.host.Run(n.t, "nsenter", "--uts", "--target", fmt.Sprint(n.agent.Process.Pid), "hostname", name)
 }
 
 // through is the program, with its arguments, that starts the agent: none, unless

@@ -3,6 +3,8 @@
 package integration
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,7 +13,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -50,23 +56,28 @@ func (n *node) wantRole(role string) {
 	}
 }
 
-// TestClusterFormsFromConfiguration boots five machines with the same files, the founder last. Three of them are listed.
+// TestClusterFormsFromConfiguration boots five machines with the same files, the founder last. One name lists three of them.
 func TestClusterFormsFromConfiguration(t *testing.T) {
 	j := newJourney(t)
 	site := j.newSite(10)
 	var all []*machine
 	secrets := map[*machine]string{}
+	const records = "192.168.1.11 control.example.com\n192.168.1.12 control.example.com\n192.168.1.13 control.example.com\n"
+	zone := writeConfig(t, records)
 	for i := range 5 {
-		m, secret := j.newListing(`join = ["192.168.1.11", "192.168.1.12", "192.168.1.13"]
+		m, secret := j.newListing(`join = ["control.example.com", "192.168.1.11"]
 			founder = "192.168.1.11"
 			network = "10.64.0.0/12"`)
-		m.atSite(site, 11+i)
+		m.atSite(site, 11+i).hosts = zone
 		all, secrets[m] = append(all, m), secret
 		m.runContainer(testx.Run{ID: unique("early"), Labels: networked()})
 	}
 	founder, listed, worker := all[0], all[:3], all[4]
 
+	worker.hostName = "localhost"
 	worker.startAgent()
+	worker.awaitStatus("waiting for another name than localhost")
+	worker.renameHost(worker.name)
 	worker.awaitStatus("the secret file " + secrets[worker] + " does not exist")
 	for _, m := range all {
 		writeSecret(t, secrets[m], sharedSecret)
@@ -99,23 +110,57 @@ func TestClusterFormsFromConfiguration(t *testing.T) {
 		t.Errorf("the cluster lacks the configured range:\n%s", out)
 	}
 
-	j.reinstallsFounder(founder)
+	takesOwnPlace(founder, api.RoleServer)
+	takesOwnPlace(worker, api.RoleNode)
 	j.staysOutAfterReset(worker)
+
+	if err := os.WriteFile(zone, []byte(records+"192.168.1.14 control.example.com\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	j.promotesListedWorker(founder, all[3])
 }
 
-// reinstallsFounder checks that a founder with an empty disk founds no second cluster, and that its hint brings it back.
-func (j *journey) reinstallsFounder(founder *machine) {
-	for id := range strings.FieldsSeq(founder.cli("ps", "-o", "name")) {
-		founder.containers = append(founder.containers, id) // The power failure ends them.
+// takesOwnPlace checks that a reinstalled machine comes back by itself, with its role and its subnet.
+func takesOwnPlace(m *machine, role string) {
+	subnet := m.subnetOf(m.name)
+	for id := range strings.FieldsSeq(m.cli("ps", "-o", "name")) {
+		m.containers = append(m.containers, id) // The power failure ends them.
 	}
-	founder.reinstall()
-	founder.awaitStatus("the cluster has another member named a", "`stellar cluster join --replace a`")
-	founder.eventually("the reinstalled founder takes its former place", func() error {
-		_, err := j.types(founder, "stellar cluster join --replace a") // It fails until the others have a leader again.
+	m.reinstall()
+	m.awaitReady()
+	m.wantRole(role)
+	if now := m.subnetOf(m.name); now != subnet {
+		m.t.Errorf("the subnet of %s has changed from %s to %s", m.name, subnet, now)
+	}
+}
+
+// promotesListedWorker follows the finding about a worker node that has been added to the list.
+func (j *journey) promotesListedWorker(control, worker *machine) {
+	subnet := control.subnetOf(worker.name)
+	worker.systemctl("restart")
+	promote := "stellar raft promote " + worker.name
+	worker.awaitStatus("cluster.join lists "+worker.name+" as a control node, but it is a worker node", promote)
+	if fix := worker.awaitFix(cause.CheckListedWorker); !strings.Contains(fix, promote) {
+		j.t.Errorf("the fix of check is %q", fix)
+	}
+	j.follows(control, promote)
+	worker.awaitReady()
+	worker.wantRole(api.RoleServer)
+	worker.awaitNoListFinding()
+	if now := control.subnetOf(worker.name); now != subnet {
+		j.t.Errorf("the subnet of %s has changed from %s to %s", worker.name, subnet, now)
+	}
+}
+
+func (n *node) awaitNoListFinding() {
+	n.t.Helper()
+	n.eventually("the list agrees with the cluster of "+n.name, func() error {
+		out, err := n.run("status")
+		if strings.Contains(out, cause.CheckClusterJoin) || strings.Contains(out, cause.CheckListedWorker) {
+			return errors.New(out)
+		}
 		return err
 	})
-	founder.awaitReady()
-	founder.wantRole(api.RoleServer)
 }
 
 // staysOutAfterReset checks that a machine which has left joins again only by a command.
@@ -130,7 +175,7 @@ func (j *journey) staysOutAfterReset(m *machine) {
 }
 
 // TestSingleListedMachine forms a cluster of a server that is listed by its name, and a worker node behind a NAT. The server is
-// then reinstalled, founds another cluster, and gets its backup back.
+// then reinstalled, waits because the worker node calls it, and gets its backup back.
 func TestSingleListedMachine(t *testing.T) {
 	j := newJourney(t)
 	const keys = "join = ['vps.example.com']\nfounder = 'vps.example.com'"
@@ -151,10 +196,84 @@ func TestSingleListedMachine(t *testing.T) {
 	j.values["FILE"] = filepath.Join(t.TempDir(), "backup")
 	j.follows(server, "stellar cluster backup FILE")
 	server.containers = []string{"on-" + server.name}
-	server.reinstall()
-	server.awaitReady()
-	home.awaitStatus("the listed control node vps.example.com:9640 is in another cluster")
+	server.powerOff()
+	home.awaitNoLeader()
+	server.powerOnEmpty()
+	server.awaitStatus("waiting for a restore: node " + home.name)
 	j.follows(server, "stellar cluster restore FILE")
 	home.awaitReady()
 	home.awaitPacket("on-"+home.name, server.start("restored").Address)
+}
+
+// TestRebuiltControlNodes reinstalls all three control nodes while their worker node is off, so they form a second cluster.
+// One restore and one command on each other control node bring the first cluster back.
+func TestRebuiltControlNodes(t *testing.T) {
+	j := newJourney(t)
+	site := j.newSite(10)
+	var all []*machine
+	for i := range 4 {
+		m, secret := j.newListing("join = ['192.168.1.11', '192.168.1.12', '192.168.1.13']\nfounder = '192.168.1.11'")
+		writeSecret(t, secret, sharedSecret)
+		m.atSite(site, 11+i).startAgent()
+		all = append(all, m)
+	}
+	controls, worker := all[:3], all[3]
+	voters := []*node{controls[0].node, controls[1].node, controls[2].node}
+	worker.awaitReady()
+	awaitVoters(t, voters)
+	survivor, subnets := worker.start("survivor").Address, worker.subnets()
+	j.values["FILE"] = filepath.Join(t.TempDir(), "backup")
+	j.follows(controls[1], "stellar cluster backup FILE")
+
+	worker.systemctl("stop")
+	for _, m := range controls {
+		m.powerOff()
+	}
+	for _, m := range controls {
+		m.powerOnEmpty()
+	}
+	for _, m := range controls {
+		m.awaitReady()
+	}
+	worker.systemctl("start")
+	worker.awaitStatus("the listed control node 192.168.1.11:9640 is in another cluster", "stellar cluster restore FILE")
+	for _, m := range controls {
+		m.awaitStatus("node "+worker.name+" of another cluster", "stellar cluster restore FILE")
+		m.awaitFix(cause.CheckClusterJoin)
+		if _, err := m.run("status"); err == nil {
+			t.Errorf("status succeeds on %s", m.name)
+		}
+	}
+
+	j.follows(controls[1], "stellar cluster restore FILE --wait 1s")
+	for _, m := range []*machine{controls[0], controls[2]} {
+		m.awaitStatus("the listed control node 192.168.1.12:9640 is in another cluster", "stellar agent reset")
+		j.follows(m, "stellar agent reset")
+	}
+	for _, m := range all {
+		m.awaitReady()
+	}
+	awaitVoters(t, voters)
+	for _, m := range all {
+		m.awaitNoListFinding()
+	}
+	if diff := cmp.Diff(subnets, controls[0].subnets()); diff != "" {
+		t.Errorf("the subnets have changed (-before +after):\n%s", diff)
+	}
+	controls[0].start("restored")
+	controls[0].awaitPacket("restored", survivor)
+}
+
+// awaitNoLeader waits until the node has noticed that its cluster has no leader.
+func (n *node) awaitNoLeader() {
+	n.t.Helper()
+	n.eventually(n.name+" knows no leader", func() error {
+		return n.ask(func(ctx context.Context, c *client.Client) error {
+			stats, err := c.RaftStats(ctx)
+			if err == nil && stats.Leader != "" {
+				return errors.New("its leader is " + stats.Leader)
+			}
+			return err
+		})
+	})
 }

@@ -143,22 +143,37 @@ func (n *node) pingingFrom(addr string) func() (int, int) {
 	return n.pinging(e.Container, addr)
 }
 
-// TestPromoteNode: a member that was let in to hold addresses alone gets no vote: nobody would hear it
-// as a leader.
+// TestPromoteNode renames two hosts whose agents run, forms a cluster of them, and makes its worker node a control node.
 func TestPromoteNode(t *testing.T) {
 	t.Parallel()
 	lan := testx.NewLAN(t, 2)
 	a, b := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
-	a.startAgent("--init")
+	for _, n := range []*node{a, b} {
+		n.hostName = "debian"
+		n.startAgent()
+		n.renameHost(n.name)
+	}
+	a.cli("cluster", "init")
 	a.awaitReady()
-	b.startAgent()
 	b.join(a, a.token("--role", "node"))
-	a.refuses(8, "never votes", "raft", "promote", "b")
 	b.refuses(7, "working cluster", "agent", "reset", "--yes")
 	for n, want := range map[*node]bool{a: true, b: false} {
 		if _, err := os.Stat(filepath.Join(n.dir, "data", "tls", "ca.key")); (err == nil) != want {
 			t.Errorf("the CA's key on %s: %v, want it there: %t", n.name, err, want)
 		}
+	}
+	b.refuses(8, "node b may not do this", "raft", "promote", "b", "--force", "--yes")
+
+	subnet := a.subnetOf("b")
+	a.cli("raft", "promote", "b", "--force", "--yes")
+	awaitVoters(t, []*node{a, b})
+	b.eventually("the promoted node can lead", func() error {
+		_, err := a.run("raft", "transfer-leader", "b")
+		return err
+	})
+	b.token()
+	if now := b.subnetOf("b"); now != subnet {
+		t.Errorf("the subnet of b has changed from %s to %s", subnet, now)
 	}
 }
 

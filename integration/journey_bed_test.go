@@ -247,6 +247,12 @@ func (m *machine) systemctl(verb string) {
 func (m *machine) reinstall() {
 	m.t.Helper()
 	m.powerOff()
+	m.powerOnEmpty()
+}
+
+// powerOnEmpty boots a machine that is off with an empty disk.
+func (m *machine) powerOnEmpty() {
+	m.t.Helper()
 	if err := m.removeData(); err != nil {
 		m.t.Fatal(err)
 	}

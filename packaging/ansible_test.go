@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
@@ -89,6 +90,18 @@ func (w workstation) bootMachine(host int) *bed {
 	return b
 }
 
+// destroyMachine switches a machine of bootMachine off, and forgets its host key.
+func (w workstation) destroyMachine(b *bed, host int) {
+	w.t.Helper()
+	w.run("ip", "link", "delete", fmt.Sprintf("m%d", host))
+	if err := syscall.Kill(b.pid, syscall.SIGKILL); err != nil {
+		w.t.Fatal(err)
+	}
+	w.run("ssh-keygen", "-R", fmt.Sprintf("10.0.0.%d", host))
+}
+
+var subnetField = regexp.MustCompile(`"subnet": "[^"]+"`)
+
 var recapLine = regexp.MustCompile(`(?m)^\S+ +: ok=\d+ +changed=(\d+) `)
 
 // play runs the playbook, and returns how many hosts report a change, and how many report none.
@@ -133,8 +146,8 @@ func (b *bed) followCloudConfig(text string) {
 	}
 }
 
-// TestPlaybook lets Ansible run the manual's playbook twice on three machines. A fourth machine then joins by the manual's
-// cloud-config.
+// TestPlaybook lets Ansible run the manual's playbook twice on three machines, and again after one of them was reinstalled.
+// A fourth machine then joins by the manual's cloud-config.
 func TestPlaybook(t *testing.T) {
 	need.Root(t)
 	need.Programs(t, "ansible-playbook", "ssh", "openssl")
@@ -142,7 +155,7 @@ func TestPlaybook(t *testing.T) {
 	w := startWorkstation(t)
 	founder := w.bootMachine(11)
 	w.bootMachine(12)
-	w.bootMachine(13)
+	third := w.bootMachine(13)
 	w.write("/srv/site.yaml", unattendedFile(t, "- hosts: all"), 0o644)
 	w.write("/srv/config.toml", unattendedFile(t, "[cluster]"), 0o644)
 	w.run("sh", "-ec", `cp "$0" /srv/stellar.deb; openssl rand -hex 32 >/srv/secret`, w.put(deb))
@@ -165,6 +178,19 @@ func TestPlaybook(t *testing.T) {
 		}
 		return err
 	})
+
+	subnet := func() string {
+		return subnetField.FindString(founder.run("stellar", "node", "inspect", "m13", "--linearizable", "-o", "json"))
+	}
+	before := subnet()
+	w.destroyMachine(third, 13)
+	w.bootMachine(13)
+	if changed, _ := w.play(inventory); changed != 1 {
+		t.Errorf("the run after a reinstallation has changed %d machines, want 1", changed)
+	}
+	if after := subnet(); after != before || before == "" {
+		t.Errorf("the reinstalled machine has %q, and had %q", after, before)
+	}
 
 	worker := w.bootMachine(21)
 	worker.run("cp", worker.put(deb), "/root/stellar.deb")

@@ -34,7 +34,9 @@ func (a *app) agentResetCommand() *cobra.Command {
 			"configuration stays. Containers keep running, lose their networks, and get new addresses\n" +
 			"after `stellar cluster init` or `stellar cluster join`.\n\n" +
 			"It works with or without a running agent. A running agent refuses while the node is a member\n" +
-			"of a working cluster of several nodes: use `stellar cluster leave` first.",
+			"of a working cluster of several nodes: use `stellar cluster leave` first. The exception is a\n" +
+			"node that reports another cluster at the addresses in cluster.join. It joins that cluster\n" +
+			"after the reset.",
 		Example: "  stellar agent reset",
 	}
 	flags.add(cmd, "data-dir", "run-dir")
@@ -80,10 +82,16 @@ func (a *app) checkReset(ctx context.Context, flags *agentFlags) error {
 	}
 	member, _ := status.Check(cause.CheckMembership)
 	isWorking := member.State != api.Err && checkOK(status, api.CheckLeader) == nil
-	if isWorking && !alone {
+	if isWorking && !alone && !hasRival(status) {
 		return recovery.ResetRefusal()
 	}
 	return nil
+}
+
+// hasRival reports whether the agent knows of another cluster that has formed from its cluster.join.
+func hasRival(status api.StatusReport) bool {
+	list, _ := status.Check(cause.CheckClusterJoin)
+	return list.State == api.Err
 }
 
 // reset asks the agent to delete the node's state. If no agent runs, reset deletes the state itself. With --data-dir it
@@ -104,7 +112,7 @@ func (a *app) reset(ctx context.Context, flags *agentFlags) error {
 			if err := cl.ResetNode(ctx); err != nil {
 				return err
 			}
-			return a.awaitReset(ctx, cl)
+			return a.awaitRestart(ctx, cl)
 		}
 	}
 	dir, err := openDataDir(cfg.DataDir) // refuses a directory that is not Stellar's
@@ -122,7 +130,8 @@ func (a *app) reset(ctx context.Context, flags *agentFlags) error {
 // interrupted reset.
 func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	marker := filepath.Join(cfg.DataDir, recovery.ResetFile)
-	if _, err := os.Lstat(marker); errors.Is(err, fs.ErrNotExist) {
+	abandoned, err := os.ReadFile(marker)
+	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err := cleanupNode(ctx, cfg); err != nil {
@@ -134,7 +143,7 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 		_ = membership.SaveVacated(cfg.DataDir)
 	}
 	if len(cfg.Cluster.Join) > 0 && hasStore(cfg.DataDir) {
-		if err := atomicfile.Write(filepath.Join(cfg.DataDir, cluster.FormerMemberFile), nil, 0o600); err != nil {
+		if err := atomicfile.Write(filepath.Join(cfg.DataDir, cluster.FormerMemberFile), abandoned, 0o600); err != nil {
 			return true, err
 		}
 	}
@@ -167,9 +176,15 @@ func isManagedBridgeInUse(link net.Interface) bool {
 
 // resettingRemoved calls enter, which creates, joins or restores a cluster. A node that was removed from an earlier
 // cluster may still hold that cluster's state. If enter fails for that reason, resettingRemoved resets the node and
-// calls enter again.
+// calls enter again. It also repeats enter after the agent has restarted for a new host name.
 func (a *app) resettingRemoved(ctx context.Context, cl *client.Client, enter func() error) error {
 	refusal := enter()
+	if errors.Is(refusal, api.ErrRenaming) {
+		if err := a.awaitRestart(ctx, cl); err != nil {
+			return err
+		}
+		return enter()
+	}
 	if api.CodeOf(refusal) != api.CodeConflict {
 		return refusal
 	}
@@ -183,20 +198,23 @@ func (a *app) resettingRemoved(ctx context.Context, cl *client.Client, enter fun
 	}
 	fmt.Fprintln(a.stderr, "deleting this host's leftovers of its former cluster")
 	a.printWarnings(losses)
-	if err := a.awaitReset(ctx, cl); err != nil {
+	if err := a.awaitRestart(ctx, cl); err != nil {
 		return err
 	}
 	return enter()
 }
 
-// awaitReset returns when the agent has restarted without a cluster.
-func (a *app) awaitReset(ctx context.Context, cl *client.Client) error {
+// awaitRestart returns when an agent that has announced its restart answers again. It may have joined a listed cluster by
+// then.
+func (a *app) awaitRestart(ctx context.Context, cl *client.Client) error {
 	return a.poll(ctx, "the agent has not restarted", func(ctx context.Context) error {
-		if _, err := cl.RaftStats(ctx); api.CodeOf(err) == api.CodeNotInitialized {
+		switch _, err := cl.RaftStats(ctx); {
+		case err == nil, api.CodeOf(err) == api.CodeNotInitialized:
 			return nil
-		} else if api.CodeOf(err) == api.CodeUnreachable {
+		case api.CodeOf(err) == api.CodeUnreachable:
 			return err
+		default:
+			return notYet{err.Error()}
 		}
-		return notYet{"the agent still has the former cluster"}
 	})
 }

@@ -8,21 +8,29 @@ import (
 	"stellar.io/stellar/internal/base/config"
 )
 
-// replaceFounded deletes the cluster that a reinstalled founder has created by itself, so that the backup can take its place.
-// It does nothing unless this machine is that cluster's only member.
+// replaceFounded resets a member of the cluster that reinstalled machines have created by themselves, so that the backup
+// can take its place. It does nothing unless this machine is the founder and only member, or has heard of another cluster.
 func (c *clusterRestore) replaceFounded(ctx context.Context, cl *client.Client, cfg config.Config) error {
-	if cfg.Cluster.Founder == "" || *c.set["data-dir"] != "" {
+	if len(cfg.Cluster.Join) == 0 || *c.set["data-dir"] != "" {
 		return nil
 	}
 	asking, cancelAsking := context.WithTimeout(ctx, callTimeout)
 	defer cancelAsking()
 	status, statusErr := cl.Status(asking)
 	_, alone, nodesErr := thisNode(asking, cl)
-	isReplaceable := statusErr == nil && nodesErr == nil && alone // Otherwise the restore itself names the obstacle.
-	if !isReplaceable || status.Cluster == c.backup.Info.Cluster {
+	if statusErr != nil || nodesErr != nil || status.Cluster == c.backup.Info.Cluster {
+		return nil // The restore itself names the obstacle.
+	}
+	var action string
+	switch {
+	case alone && cfg.Cluster.Founder != "":
+		action = "delete cluster %.12s, whose only member is this machine, and restore the backup in its place"
+	case hasRival(status):
+		action = "delete this machine's state of cluster %.12s, whose other members then need `stellar agent reset`, and restore the backup in its place"
+	default:
 		return nil
 	}
-	if err := c.app.confirm(fmt.Sprintf("delete cluster %.12s, whose only member is this machine, and restore the backup in its place", status.Cluster)); err != nil {
+	if err := c.app.confirm(fmt.Sprintf(action, status.Cluster)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
@@ -30,5 +38,5 @@ func (c *clusterRestore) replaceFounded(ctx context.Context, cl *client.Client, 
 	if err := cl.ResetNode(ctx); err != nil {
 		return err
 	}
-	return c.app.awaitReset(ctx, cl)
+	return c.app.awaitRestart(ctx, cl)
 }

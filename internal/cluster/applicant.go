@@ -7,15 +7,18 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/bootstrap"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
 )
 
 // FormerMemberFile is a marker that a reset leaves in the data directory. It keeps the agent from joining by itself the
-// cluster that the machine has just left.
+// cluster that the machine has just left. It has the content of recovery.ResetFile: if that names a cluster, the agent
+// joins any other listed cluster.
 const FormerMemberFile = "former-member"
 
 // loadApplicant prepares the machine for the cluster that its configuration lists, if it lists one.
@@ -27,22 +30,27 @@ func (l *Local) loadApplicant() (err error) {
 	if l.listed, err = bootstrap.NewClient(bootstrap.SecretFile(c.SecretFile), l.LocalAddress); err != nil {
 		return err
 	}
+	abandoned, _ := os.ReadFile(l.Path(FormerMemberFile)) // An unreadable marker counts as an empty one.
 	l.applicant = &bootstrap.Applicant{
-		Entries: c.Entries(), Founder: c.FounderEntry(), Name: l.Identity().Name, Node: l.Identity().ID,
-		Key: l.listed.Key(), Ask: l.listed.Ask, Machine: applicantMachine{l},
+		List: l.listed.List(c.Entries()), Founder: c.FounderEntry(), Abandoned: string(abandoned),
+		Name: l.Identity().Name, Node: l.Identity().ID, Key: l.listed.Key(), Machine: applicantMachine{l},
 	}
 	return nil
 }
 
-// JoinsByItself reports whether the configuration lists a cluster, and this machine has never been a member.
+// JoinsByItself reports whether the configuration lists a cluster, and this machine has never been a member or has given
+// up one of two rival clusters.
 func (l *Local) JoinsByItself() bool {
+	if l.applicant == nil {
+		return false
+	}
 	_, err := os.Lstat(l.Path(FormerMemberFile))
-	return l.applicant != nil && errors.Is(err, fs.ErrNotExist)
+	return errors.Is(err, fs.ErrNotExist) || l.applicant.Abandoned != ""
 }
 
 // Apply founds or joins the listed cluster; see bootstrap.Applicant.Run. It also returns if a command has made this machine a
-// member of any cluster.
-func (l *Local) Apply(ctx context.Context, report func(error)) {
+// member of any cluster. Each attempt begins with a call of checkKernel.
+func (l *Local) Apply(ctx context.Context, checkKernel func() error, report func(error)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -52,7 +60,13 @@ func (l *Local) Apply(ctx context.Context, report func(error)) {
 		case <-ctx.Done():
 		}
 	}()
-	l.applicant.Run(ctx, func(reason error) {
+	check := func() error {
+		if err := l.checkName(); err != nil {
+			return err
+		}
+		return checkKernel()
+	}
+	l.applicant.Run(ctx, check, func(reason error) {
 		if !l.HasCluster() {
 			report(reason)
 		}
@@ -60,6 +74,23 @@ func (l *Local) Apply(ctx context.Context, report func(error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.applicantPort.close()
+}
+
+// checkName returns an error while the node lacks a name of its own. A template's host is called localhost until DHCP or
+// cloud-init names it.
+func (l *Local) checkName() error {
+	if err := l.FollowHostName(); err != nil {
+		return err
+	}
+	name := l.Identity().Name
+	if label, _, _ := strings.Cut(name, "."); !strings.EqualFold(label, "localhost") {
+		return nil
+	}
+	fix := hint.AsRoot("hostnamectl set-hostname NAME")
+	if l.Config().NodeName != "" {
+		fix = hint.SetConfig("node-name", "NAME")
+	}
+	return api.Errorf(api.CodeNotInitialized, "waiting for another name than %s, because a node keeps its name", name).WithHint(fix.Quoted())
 }
 
 // joinListed is Join without an address.
@@ -70,6 +101,9 @@ func (l *Local) joinListed(ctx context.Context, s api.JoinSpec) (api.Joined, err
 			WithHint("name a server: `stellar cluster join --ssh USER@SERVER`")
 	case l.HasCluster():
 		return l.Joiner.Membership(s)
+	}
+	if err := l.FollowHostName(); err != nil { // The request for a token has the name too.
+		return api.Joined{}, err
 	}
 	return l.applicant.Join(ctx, s)
 }
@@ -117,7 +151,7 @@ func (m applicantMachine) Found(ctx context.Context) error {
 }
 
 func (m applicantMachine) Join(ctx context.Context, s api.JoinSpec, reached netip.AddrPort) (api.Joined, error) {
-	if err := m.begin(); err != nil {
+	if err := m.beginAdmission(); err != nil {
 		return api.Joined{}, err
 	}
 	defer m.mu.Unlock()

@@ -64,9 +64,17 @@ func (l *Local) begin() error {
 	return nil
 }
 
+// beginAdmission is begin for a founding or a join, which fixes the node's name.
+func (l *Local) beginAdmission() error {
+	if err := l.FollowHostName(); err != nil {
+		return err
+	}
+	return l.begin()
+}
+
 // Init creates a cluster; see joining.Joiner.Init.
 func (l *Local) Init(ctx context.Context, s api.ClusterSpec) error {
-	if err := l.begin(); err != nil {
+	if err := l.beginAdmission(); err != nil {
 		return err
 	}
 	defer l.mu.Unlock()
@@ -78,7 +86,7 @@ func (l *Local) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	if s.Address == "" {
 		return l.joinListed(ctx, s)
 	}
-	if err := l.begin(); err != nil {
+	if err := l.beginAdmission(); err != nil {
 		return api.Joined{}, err
 	}
 	defer l.mu.Unlock()
@@ -118,7 +126,7 @@ func (l *Local) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, 
 		discovery: discovery.New(core), duplicates: duplicates.New(core), feed: &routers.Feed{Server: l.Identity().Name, Replica: core},
 	}
 	if l.listed != nil {
-		m.listed = &listedMember{member: core, admitter: m.admitter, client: l.listed}
+		m.listed = newListedMember(core, m.admitter, m.Watcher, l.listed)
 	}
 	core.Hooks = membership.Hooks{
 		ConfigurePort: func(c *peer.Config) {
@@ -161,7 +169,10 @@ func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handle
 		joins := peerapi.JoinHandler(m.admitter, gate, log)
 		if m.listed != nil {
 			joins = m.listed.handler(joins)
-			g.Go(func() error { return m.listed.search(ctx) })
+			g.Go(func() error {
+				m.listed.search.Run(ctx)
+				return nil
+			})
 		}
 		m.Port.HandleJoin(joins)
 		g.Go(func() error { return m.admitter.KeepCAKey(ctx) })
@@ -181,6 +192,15 @@ func (m *Member) Report(ctx context.Context, add membership.AddCheck) {
 		m.listed.report(add)
 	}
 	recovery.CheckBackup(m.Member, add)
+}
+
+// HasRival reports whether another cluster is known to have formed from this node's cluster.join.
+func (m *Member) HasRival() bool {
+	if m.listed == nil {
+		return false
+	}
+	problem, _ := m.listed.search.Rival()
+	return problem != ""
 }
 
 // Advice tells the operator how to prepare a single-voter cluster for the loss of its voter (see recovery.Advice), and

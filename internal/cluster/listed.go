@@ -3,56 +3,59 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
-	"sync/atomic"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/cluster/bootstrap"
 	"stellar.io/stellar/internal/cluster/joining"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/ipam"
 )
 
-const (
-	// searchInterval is how often a member without a leader tries the listed addresses.
-	searchInterval = 10 * time.Second
-	// tokenTimeout lets a control node without a leader give that reason before the applicant's request times out.
-	tokenTimeout = 5 * time.Second
-)
+// tokenTimeout lets a control node without a leader give that reason before the applicant's request times out.
+const tokenTimeout = 5 * time.Second
 
-// listedMember uses the list of control nodes in a member's configuration: it admits machines by the secret,
-// and looks for its cluster at those addresses.
+// listedMember uses the list of control nodes in a member's configuration: it admits machines by the secret, looks for its
+// cluster at those addresses, and reports where the list and the cluster disagree.
 type listedMember struct {
-	member   *membership.Member
-	admitter *joining.Admitter
-	client   *bootstrap.Client
+	member    *membership.Member
+	admitter  *joining.Admitter
+	client    *bootstrap.Client
+	admission *bootstrap.Admission
+	search    *bootstrap.Search
+}
 
-	foreign atomic.Pointer[bootstrap.Answer] // of a listed machine in another cluster, at the last search
+func newListedMember(member *membership.Member, admitter *joining.Admitter, watcher *recovery.Watcher, client *bootstrap.Client) *listedMember {
+	l := &listedMember{member: member, admitter: admitter, client: client}
+	list := client.List(member.Config().Cluster.Entries())
+	l.admission = &bootstrap.Admission{List: list, Census: l.census, CreateToken: l.createToken, Release: watcher.ExcuseFromReclaim}
+	l.search = &bootstrap.Search{List: list, Standing: l.standing, Identify: l.identify}
+	return l
 }
 
 // handler adds the admission by secret to the handler for joining machines.
 func (l *listedMember) handler(others http.Handler) http.Handler {
-	c := l.member.Config().Cluster
-	admission := &bootstrap.Admission{Entries: c.Entries(), Ask: l.client.Ask, Census: l.census, CreateToken: l.createToken}
-	return withBootstrap(others, l.member.Port, bootstrap.SecretFile(c.SecretFile), admission.Respond)
+	return withBootstrap(others, l.member.Port, bootstrap.SecretFile(l.member.Config().Cluster.SecretFile), l.search.Observing(l.admission.Respond))
 }
 
 func (l *listedMember) census() bootstrap.Census {
 	own, _ := l.member.TLS.Identity()
+	voters, peers := l.member.Voters(), l.member.Monitored()
 	c := bootstrap.Census{
 		Cluster: own.Cluster, IsControl: own.Role == pki.RoleServer && l.member.CutOff() == nil,
-		Voters: len(l.member.Voters()), Names: map[string]ipam.NodeID{},
+		Voters: len(voters), Members: map[string]bootstrap.Member{},
 	}
 	l.member.Store.View(func(s *ipam.State) {
 		for n := range s.Nodes() {
 			if !n.Removed {
-				c.Names[n.Name], c.HasWorker = n.ID, c.HasWorker || n.Role == ipam.RoleNode
+				c.Members[n.Name] = bootstrap.Member{Node: n.ID, Address: n.Address, Votes: slices.Contains(voters, n.Name), IsDead: membership.IsSilent(peers.Of(n.ID))}
+				c.HasWorker = c.HasWorker || n.Role == ipam.RoleNode
 			}
 		}
 	})
@@ -75,45 +78,41 @@ func (l *listedMember) createToken(ctx context.Context, role string) (api.Secret
 	return token, err
 }
 
-// search tries the listed addresses whenever this member knows no leader, until ctx ends.
-func (l *listedMember) search(ctx context.Context) error {
-	for chans.Wait(ctx, chans.NextTick(searchInterval)) {
-		var foreign *bootstrap.Answer
-		if l.member.Store.QuickStats().Leader == "" {
-			for _, entry := range l.member.Config().Cluster.Entries() {
-				if answer, isForeign := l.try(ctx, entry); isForeign {
-					foreign = &answer
-				}
-			}
-		}
-		l.foreign.Store(foreign)
+func (l *listedMember) standing() bootstrap.Standing {
+	own, _ := l.member.TLS.Identity()
+	return bootstrap.Standing{
+		Caller:    bootstrap.Caller{Name: own.Name, Cluster: own.Cluster},
+		IsControl: own.Role == pki.RoleServer, HasLeader: l.member.Store.QuickStats().Leader != "", IsRemoved: l.member.Removed() != nil,
 	}
-	return nil
 }
 
-// try remembers the entry as an address of the member that answers there. It also reports whether a machine of another
-// cluster answers instead.
-func (l *listedMember) try(ctx context.Context, entry string) (answer bootstrap.Answer, isForeign bool) {
-	other, err := l.member.Port.Identify(ctx, entry)
-	if errors.Is(err, pki.ErrUntrusted) || errors.Is(err, pki.ErrOtherCluster) {
-		answer = l.client.Ask(ctx, entry, bootstrap.Request{}) // A machine without a cluster has an unknown certificate too.
-		return answer, answer.Cluster != "" && answer.Cluster != l.member.ClusterID()
+// identify implements bootstrap.Search.Identify. Without a leader, it also remembers the address for the member that
+// answers there.
+func (l *listedMember) identify(ctx context.Context, address string) (occupant bootstrap.Occupant) {
+	other, err := l.member.Port.Identify(ctx, l.client.Dialable(ctx, address))
+	if err != nil {
+		occupant.IsStranger = errors.Is(err, pki.ErrUntrusted) || errors.Is(err, pki.ErrOtherCluster)
+		return occupant
 	}
-	if err == nil && other.Node != l.member.Identity().ID {
-		l.member.Book.Typed(other.Node, entry, other.Role == pki.RoleServer)
+	if other.Role == pki.RoleNode {
+		occupant.Worker = other.Name
+	}
+	if other.Node != l.member.Identity().ID && l.member.Store.QuickStats().Leader == "" {
+		l.member.Book.Typed(other.Node, address, other.Role == pki.RoleServer)
 		if err := l.member.Book.Save(); err != nil {
-			l.member.Logger().Debug("cannot save the address of a listed control node", "address", entry, "err", err)
+			l.member.Logger().Debug("cannot save the address of a listed control node", "address", address, "err", err)
 		}
 	}
-	return answer, false
+	return occupant
 }
 
-// report adds a check to `stellar status` if a listed machine is in another cluster.
+// report adds a check to `stellar status` if the list and the cluster disagree.
 func (l *listedMember) report(add membership.AddCheck) {
-	if a := l.foreign.Load(); a != nil {
-		add(cause.CheckClusterJoin, api.Err, fmt.Sprintf("the listed control node %s is in another cluster, %.12s", a.Entry, a.Cluster),
-			"if other control nodes still have this cluster, reset that node; if all were reinstalled, restore a backup there: "+
-				hint.AsRoot("stellar cluster restore FILE").Elsewhere().Quoted()+
-				"; if there is no backup, move this machine to the new cluster: "+hint.AsRoot("stellar agent reset", "stellar cluster join").Quoted())
+	if problem, fix := l.search.Rival(); problem != "" {
+		add(cause.CheckClusterJoin, api.Err, problem, fix)
+	}
+	if worker := l.search.ListedWorker(); worker != "" {
+		add(cause.CheckListedWorker, api.Warn, "cluster.join lists "+worker+" as a control node, but it is a worker node",
+			"on a control node: "+hint.AsRoot("stellar raft promote "+worker).Elsewhere().Quoted())
 	}
 }

@@ -56,7 +56,12 @@ func (n *Node) ResetRemoved(ctx context.Context) (bool, error) {
 }
 
 // ResetNode implements server.Backups.
-func (n *Node) ResetNode(context.Context) error { return n.local.Recovery.ForceReset(n.member()) }
+func (n *Node) ResetNode(context.Context) error {
+	if p := n.current(); p != nil && p.HasRival() {
+		return n.local.Recovery.Abandon(p.ClusterID())
+	}
+	return n.local.Recovery.ForceReset(n.member())
+}
 
 // member returns the node's cluster membership, or nil if the node does not hold its subnet yet.
 func (n *Node) member() *membership.Member {

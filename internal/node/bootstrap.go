@@ -40,11 +40,15 @@ func (n *Node) applyToListed(ctx context.Context) {
 		n.setPhase(text)
 		n.log.Info("no cluster yet: " + text)
 	}
-	if err := n.requireKernel(0); err != nil {
-		report(err)
-		return
+	isKernelFit := false // A kernel loses no features, so the probes end at the first success.
+	checkKernel := func() (err error) {
+		if !isKernelFit {
+			err = n.requireKernel(0)
+			isKernelFit = err == nil
+		}
+		return err
 	}
 	n.setPhase("asking the machines in cluster.join")
-	n.local.Apply(ctx, report)
+	n.local.Apply(ctx, checkKernel, report)
 	n.joins.restart()
 }

@@ -11,16 +11,19 @@ import (
 // These are the values of ErrorDetail.Reason.
 const (
 	reasonWrongCA   = "wrong_ca"
+	reasonRenaming  = "renaming"
 	reasonNeedsRoot = "needs_root"
 )
 
 // reasons gives the sentinel that a received error wraps for each reason.
-var reasons = map[string]error{reasonWrongCA: api.ErrWrongCA, reasonNeedsRoot: fs.ErrPermission}
+var reasons = map[string]error{reasonWrongCA: api.ErrWrongCA, reasonRenaming: api.ErrRenaming, reasonNeedsRoot: fs.ErrPermission}
 
 func reasonOf(e *api.Error) string {
 	switch {
 	case errors.Is(e, api.ErrWrongCA):
 		return reasonWrongCA
+	case errors.Is(e, api.ErrRenaming):
+		return reasonRenaming
 	case e.Code == api.CodeDenied && errors.Is(e, fs.ErrPermission): // With another code, the agent itself was denied.
 		return reasonNeedsRoot
 	}

@@ -28,7 +28,7 @@ type ErrorDetail struct {
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// What the operator can type next; may be empty.
 	Hint string `protobuf:"bytes,2,opt,name=hint,proto3" json:"hint,omitempty"`
-	// Names a cause that is finer than the code: "wrong_ca" or "needs_root". It is usually empty.
+	// Names a cause that is finer than the code: "wrong_ca", "renaming" or "needs_root". It is usually empty.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -141,7 +141,8 @@ const (
 	CheckExternalServices = "external-services"
 	CheckDockerPending    = "docker-pending" // a running dockerd lacks a network of `network create --docker`
 	CheckRecentJoin       = "recent-join"    // always OK; says that other warnings may be due to a join
-	CheckClusterJoin      = "cluster-join"   // a listed control node is in another cluster
+	CheckClusterJoin      = "cluster-join"   // two clusters have formed from one cluster.join
+	CheckListedWorker     = "listed-worker"  // a machine in cluster.join is a worker node
 	CheckServers          = "servers"        // only on an infrastructure router
 	CheckRestore          = "restore"
 	CheckReclaim          = "reclaim"

@@ -17,22 +17,34 @@ import (
 // TokenLife is how long a token of an Admission is valid.
 const TokenLife = 5 * time.Minute
 
+// minVoters is the smallest number of voters that can lose one of them, and still decide.
+const minVoters = 3
+
 // Census describes a member's cluster, as that member's replica shows it.
 type Census struct {
 	Cluster   string
 	IsControl bool // this member is a control node
 	Voters    int
 	HasWorker bool
-	Names     map[string]ipam.NodeID // of the members
+	Members   map[string]Member // by name
+}
+
+// Member is one member of a Census.
+type Member struct {
+	Node    ipam.NodeID
+	Address string
+	Votes   bool
+	IsDead  bool // its machine does not answer the probes between nodes
 }
 
 // Admission gives join tokens to the machines that know the secret. It decides about their role itself, because every worker
 // node has the secret too.
 type Admission struct {
-	Entries     []string // this node's own list
-	Ask         Ask
+	List        List // this node's own list
 	Census      func() Census
 	CreateToken func(ctx context.Context, role string) (api.Secret, error)
+	// Release is called for a member whose machine was reinstalled. It returns an error while the member cannot be replaced.
+	Release func(member ipam.NodeID) error
 
 	mu       sync.Mutex // guards the fields below, and is held during a survey
 	surveyed time.Time  // when the last survey began
@@ -54,18 +66,21 @@ func (a *Admission) Respond(ctx context.Context, from Key, r Request) Reply {
 
 // admit adds a token to the reply, or returns why the machine must wait.
 func (a *Admission) admit(ctx context.Context, from Key, r Request, census Census, reply *Reply) error {
-	if owner, taken := census.Names[r.Name]; taken && owner != r.Node && !r.Replace {
-		return api.Errorf(api.CodeConflict, "the cluster has another member named %s", r.Name).
-			WithHint("if this machine takes its place: `stellar cluster join --replace " + shellescape.Quote(r.Name) + "`; otherwise give this machine another name: " +
-				hint.SetConfig("node-name", "NAME").Quoted())
+	if namesake, taken := census.Members[r.Name]; taken && namesake.Node != r.Node {
+		if err := a.vacate(ctx, from, r, namesake, census.Voters); err != nil {
+			return err
+		}
+		reply.Replace = !r.Replace
 	}
 	answers, role := a.freshSurvey(ctx), api.RoleNode
 	own := slices.IndexFunc(answers, func(a Answer) bool { return a.Err == nil && a.Key == from })
-	switch {
+	switch missing := missingNamesakes(r.Name, answers); {
 	case own >= 0:
 		role, reply.Reached = api.RoleServer, answers[own].At
+	case len(missing) > 0:
+		return waitingFor("this machine is listed as a control node by its name", missing)
 	case r.Listed:
-		return api.Errorf(api.CodeUnreachable, "this machine is listed as a control node, but cannot be dialled at %s", strings.Join(a.Entries, ", ")).
+		return api.Errorf(api.CodeUnreachable, "this machine is listed as a control node, but cannot be dialled at %s", strings.Join(a.List.Entries, ", ")).
 			WithHint("if one of those addresses is this machine's, open its port in all firewalls; otherwise add this machine to cluster.join there")
 	default:
 		if err := awaitListed(census, answers); err != nil {
@@ -77,12 +92,33 @@ func (a *Admission) admit(ctx context.Context, from Key, r Request, census Censu
 	return err
 }
 
+// vacate returns nil if the applicant may take the place of the member with its name. Unless the operator has asked for
+// that, the applicant must be that member's machine after a reinstallation: it answers at the address of a dead member.
+func (a *Admission) vacate(ctx context.Context, from Key, r Request, namesake Member, voters int) error {
+	isDispensable := !namesake.Votes || voters >= minVoters
+	if namesake.IsDead && isDispensable {
+		if there := a.List.Ask(ctx, namesake.Address, Request{}); there.Err == nil && there.Key == from {
+			return a.Release(namesake.Node)
+		}
+	}
+	if r.Replace {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "the cluster has another member named %s", r.Name).
+		WithHint("if this machine takes its place: `stellar cluster join --replace " + shellescape.Quote(r.Name) + "`; otherwise give this machine another name: " +
+			hint.SetConfig("node-name", "NAME").Quoted())
+}
+
 // awaitListed returns an error until all listed machines have joined. Before that, a reinstalled founder could find no
 // machine with the cluster's state, and would found a second cluster beside the worker nodes of the first.
 //
 // A listed machine that is off may have joined earlier. A worker node proves that, and so do enough voters.
 func awaitListed(census Census, answers []Answer) error {
-	if census.HasWorker || census.Voters >= len(answers) {
+	addresses := map[string]bool{} // A machine may be listed by its address, and be one of a name's machines too.
+	for _, a := range answers {
+		addresses[a.Address] = true
+	}
+	if census.HasWorker || census.Voters >= len(addresses) {
 		return nil
 	}
 	missing := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return a.Cluster == census.Cluster })
@@ -100,7 +136,7 @@ func (a *Admission) freshSurvey(ctx context.Context) []Answer {
 	defer a.mu.Unlock()
 	if !a.surveyed.After(called) {
 		a.surveyed = time.Now()
-		a.answers = survey(context.WithoutCancel(ctx), a.Ask, a.Entries) // Other requests may share the result.
+		a.answers = a.List.survey(context.WithoutCancel(ctx)) // Other requests may share the result.
 	}
 	return a.answers
 }

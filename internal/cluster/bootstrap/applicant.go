@@ -21,6 +21,7 @@ const (
 	firstPause = 100 * time.Millisecond
 	// foundingPause is the longest pause of a listed machine before a cluster exists. All others wait for those machines.
 	foundingPause = 500 * time.Millisecond
+	checkPause    = 2 * time.Second
 	waitingPause  = 5 * time.Second
 	// refusedPause follows an attempt that counts against the other side's limit of one wrong join in six seconds.
 	refusedPause = 10 * time.Second
@@ -38,18 +39,21 @@ type Machine interface {
 
 // Applicant brings a machine into the cluster of the listed machines.
 type Applicant struct {
-	Entries []string // the list, as HOST:PORT
-	Founder string   // one of Entries, or empty
-	Name    string
-	Node    ipam.NodeID
-	Key     Key // with which Ask and Machine.Listen identify this machine
-	Ask     Ask
-	Machine Machine
+	List    List
+	Founder string // one of the list's entries, or empty
+	// Abandoned is a cluster that this machine has been reset from, or empty. Run then ignores that cluster, and founds none.
+	Abandoned string
+	Name      string
+	Node      ipam.NodeID
+	Key       Key // with which List.Ask and Machine.Listen identify this machine
+	Machine   Machine
 
-	founderKey atomic.Pointer[Key] // the key that has answered last at Founder
+	founderKey atomic.Pointer[Key]    // the key that has answered last at Founder
+	heard      atomic.Pointer[Caller] // the last member that has called this machine
 
-	mu    sync.Mutex // guards grant, and is held during an attempt
-	grant grant
+	mu           sync.Mutex // guards the fields below, and is held during an attempt
+	grant        grant
+	founderSince time.Time // since when this machine answers at Founder; zero if it does not
 }
 
 // grant is a join token. A failed join is repeated with the same token, because a cluster stores only a limited number.
@@ -58,11 +62,15 @@ type grant struct {
 	expires time.Time
 }
 
-// Run repeats attempts until the machine is a member or ctx ends. It calls report whenever the reason for waiting changes.
-func (a *Applicant) Run(ctx context.Context, report func(error)) {
+// Run repeats attempts until the machine is a member or ctx ends. It makes no attempt while check returns an error, and
+// calls report whenever the reason for waiting changes.
+func (a *Applicant) Run(ctx context.Context, check func() error, report func(error)) {
 	last, repeats := "", 0
 	for {
-		maxPause, err := a.attempt(ctx)
+		maxPause, err := checkPause, check()
+		if err == nil {
+			maxPause, err = a.attempt(ctx)
+		}
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -90,18 +98,16 @@ func (a *Applicant) attempt(ctx context.Context) (maxPause time.Duration, err er
 		return waitingPause, err
 	}
 	maxPause = waitingPause
-	switch {
-	case slices.ContainsFunc(answers, isMember):
-		if _, err = a.join(ctx, answers, api.JoinSpec{}); isRefusal(err) {
+	if a.isListed(answers) {
+		maxPause = foundingPause
+	}
+	if usable := slices.DeleteFunc(slices.Clone(answers), a.isAbandoned); slices.ContainsFunc(usable, isMember) {
+		maxPause = waitingPause
+		if _, err = a.join(ctx, usable, api.JoinSpec{}); isRefusal(err) {
 			maxPause = refusedPause
 		}
-	case a.isFounder(answers):
-		maxPause, err = foundingPause, a.found(ctx, answers)
-	default:
-		if a.isListed(answers) {
-			maxPause = foundingPause
-		}
-		err = waitingFor("waiting for a cluster", a.others(answers))
+	} else {
+		err = a.found(ctx, answers)
 	}
 	if slices.ContainsFunc(answers, refusesSecret) {
 		maxPause = refusedPause
@@ -124,53 +130,22 @@ func (a *Applicant) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error
 }
 
 // survey asks all listed machines. This machine listens meanwhile, so it finds its own key if it is listed.
-func (a *Applicant) survey(ctx context.Context) ([]Answer, error) {
-	if err := a.Machine.Listen(ctx, a.respond); err != nil {
-		return nil, err
+func (a *Applicant) survey(ctx context.Context) (answers []Answer, err error) {
+	if err = a.Machine.Listen(ctx, a.respond); err == nil {
+		answers = a.List.survey(ctx)
 	}
-	answers := survey(ctx, a.Ask, a.Entries)
-	if i := slices.Index(a.Entries, a.Founder); i >= 0 && answers[i].Err == nil {
-		a.founderKey.Store(&answers[i].Key)
-	}
-	return answers, nil
+	a.noteFounder(answersOf(a.Founder, answers))
+	return answers, err
 }
 
 // respond implements Responder.
-func (a *Applicant) respond(_ context.Context, from Key, _ Request) Reply {
+func (a *Applicant) respond(_ context.Context, from Key, r Request) Reply {
+	if r.Caller.isValid() {
+		a.heard.Store(&r.Caller)
+	}
 	founder := a.founderKey.Load()
 	isFounder := founder != nil && *founder == from
-	return Reply{OtherFounder: a.Founder != "" && !isFounder}
-}
-
-// found creates the cluster if no listed machine has one. One survey does not prove that, because its answers come from
-// different moments: a machine may answer and then join through another, which loses its disk before it answers. Two surveys
-// in which each machine has the same key leave no room for that.
-func (a *Applicant) found(ctx context.Context, first []Answer) error {
-	const reason = "waiting to create the cluster"
-	if obstacles := a.obstacles(first); len(obstacles) > 0 {
-		return waitingFor(reason, obstacles)
-	}
-	second := survey(ctx, a.Ask, a.Entries)
-	if obstacles := a.obstacles(second); len(obstacles) > 0 {
-		return waitingFor(reason, obstacles)
-	}
-	if !slices.EqualFunc(first, second, func(a, b Answer) bool { return a.Key == b.Key }) {
-		return api.Errorf(api.CodeNotInitialized, "%s: a listed machine has just restarted", reason)
-	}
-	return a.Machine.Found(ctx)
-}
-
-// obstacles returns the answers that do not agree to a founding by this machine. Silence is no agreement.
-func (a *Applicant) obstacles(answers []Answer) (obstacles []Answer) {
-	for _, answer := range a.others(answers) {
-		if answer.OtherFounder {
-			answer.Err = errOtherFounder
-		}
-		if answer.Err != nil || isMember(answer) {
-			obstacles = append(obstacles, answer)
-		}
-	}
-	return obstacles
+	return Reply{OtherFounder: a.Founder != "" && !isFounder, Heard: a.lastCaller()}
 }
 
 // join asks a control node for a token, and joins with that token.
@@ -184,16 +159,20 @@ func (a *Applicant) join(ctx context.Context, answers []Answer, s api.JoinSpec) 
 	if len(controls) == 0 {
 		return api.Joined{}, waitingFor("waiting for a control node", a.others(answers))
 	}
-	hasToken := slices.ContainsFunc(controls, func(c Answer) bool { return c.Entry == a.grant.Entry && c.Cluster == a.grant.Cluster })
+	hasToken := slices.ContainsFunc(controls, func(c Answer) bool { return c.Address == a.grant.Address && c.Cluster == a.grant.Cluster })
 	if !hasToken || time.Now().After(a.grant.expires) {
-		request := Request{Name: a.Name, Node: a.Node, Replace: s.Replace != "", Listed: a.isListed(answers)}
+		isListed := a.isListed(answers) || len(missingNamesakes(a.Name, answers)) > 0
+		request := Request{Name: a.Name, Node: a.Node, Replace: s.Replace != "", Listed: isListed}
 		granted, err := a.requestToken(ctx, controls, request)
 		if err != nil {
 			return api.Joined{}, err
 		}
 		a.grant = grant{Answer: granted, expires: time.Now().Add(TokenLife / 2)}
 	}
-	s.Address, s.Token = a.grant.Entry, api.Secret(a.grant.Token)
+	s.Address, s.Token = a.grant.Address, api.Secret(a.grant.Token)
+	if a.grant.Replace {
+		s.Replace = a.Name
+	}
 	return a.Machine.Join(ctx, s, a.grant.Reached)
 }
 
@@ -201,11 +180,11 @@ func (a *Applicant) join(ctx context.Context, answers []Answer, s api.JoinSpec) 
 func (a *Applicant) requestToken(ctx context.Context, controls []Answer, r Request) (Answer, error) {
 	var refusals []error
 	for _, control := range controls {
-		switch answer := a.Ask(ctx, control.Entry, r); {
+		switch answer := a.List.Ask(ctx, control.Address, r); {
 		case answer.Token != "":
 			return answer, nil
 		case answer.Refusal != "":
-			refusals = append(refusals, api.Errorf(api.CodeNotInitialized, "%s does not admit this machine yet: %s", answer.Entry, answer.Refusal).WithHint(answer.Fix))
+			refusals = append(refusals, api.Errorf(api.CodeNotInitialized, "%s does not admit this machine yet: %s", answer.Address, answer.Refusal).WithHint(answer.Fix))
 		default:
 			refusals = append(refusals, waitingFor("waiting for a control node", []Answer{answer}))
 		}
@@ -217,9 +196,8 @@ func (a *Applicant) isOwn(answer Answer) bool { return answer.Err == nil && answ
 
 func (a *Applicant) isListed(answers []Answer) bool { return slices.ContainsFunc(answers, a.isOwn) }
 
-func (a *Applicant) isFounder(answers []Answer) bool {
-	i := slices.Index(a.Entries, a.Founder)
-	return i >= 0 && a.isOwn(answers[i])
+func (a *Applicant) isAbandoned(answer Answer) bool {
+	return isMember(answer) && answer.Cluster == a.Abandoned
 }
 
 func (a *Applicant) others(answers []Answer) []Answer {

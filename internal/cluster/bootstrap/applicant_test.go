@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"stellar.io/stellar/api"
 )
@@ -35,18 +37,18 @@ func TestFounderNeedsTwoEqualAnswers(t *testing.T) {
 		"other is in cluster c":      {empty, {Key: Key{2}, Reply: Reply{Cluster: "c", Admits: true}}},
 		"other has another secret":   {{Err: errWrongSecret}},
 		"has not found this machine": {{Key: Key{2}, Reply: Reply{OtherFounder: true}}},
+		"w of the earlier cluster c": {empty, {Key: Key{2}, Reply: Reply{Heard: Caller{Name: "w", Cluster: "c"}}}},
 		"other is no control node":   {{Key: Key{2}, Reply: Reply{Cluster: "c"}}},
 	} {
 		machine := &foundingRecorder{}
-		a := &Applicant{Entries: []string{"own", "other"}, Founder: "own", Key: Key{1}, Machine: machine}
-		a.Ask = func(_ context.Context, entry string, _ Request) (answer Answer) {
+		a := &Applicant{Founder: "own", Key: Key{1}, Machine: machine, founderSince: time.Now().Add(-listenTime)}
+		a.List = listOf(func(_ context.Context, address string, _ Request) (answer Answer) {
 			answer.Key = a.Key
-			if entry == "other" {
+			if address == "other" {
 				answer, answers = answers[0], answers[1:]
 			}
-			answer.Entry = entry
 			return answer
-		}
+		}, "own", "other")
 		_, err := a.attempt(t.Context())
 		if machine.founded != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("founded: %t, %v; want %q", machine.founded, err, want)
@@ -56,12 +58,40 @@ func TestFounderNeedsTwoEqualAnswers(t *testing.T) {
 
 func TestApplicantJoinsNeitherOfTwoClusters(t *testing.T) {
 	t.Parallel()
-	a := &Applicant{Entries: []string{"x", "y"}, Key: Key{1}, Machine: &foundingRecorder{}}
-	a.Ask = func(_ context.Context, entry string, _ Request) Answer {
-		return Answer{Entry: entry, Reply: Reply{Cluster: entry, Admits: true, Token: "token"}}
-	}
+	a := &Applicant{Key: Key{1}, Machine: &foundingRecorder{}}
+	a.List = listOf(func(_ context.Context, address string, _ Request) Answer {
+		return Answer{Reply: Reply{Cluster: address, Admits: true, Token: "token"}}
+	}, "x", "y")
 	const want = "the listed machines are in different clusters: x is in cluster x, y is in cluster y"
 	if _, err := a.attempt(t.Context()); err == nil || err.Error() != want {
 		t.Errorf("got %v", err)
 	}
+	a.Abandoned = "x"
+	if _, err := a.attempt(t.Context()); err == nil || err.Error() != "joined" {
+		t.Errorf("after giving up one of the clusters: %v", err)
+	}
+}
+
+// listOf returns a list in which each entry is one machine.
+func listOf(ask Ask, entries ...string) List {
+	return List{Entries: entries, Ask: ask, Resolve: func(_ context.Context, entry string) ([]string, error) { return []string{entry}, nil }}
+}
+
+func TestEachAttemptRepeatsTheCheck(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		machine := &foundingRecorder{}
+		a := &Applicant{Founder: "own", Key: Key{1}, Machine: machine}
+		a.List = listOf(func(context.Context, string, Request) Answer { return Answer{Key: a.Key} }, "own")
+		fitAt := time.Now().Add(time.Minute)
+		a.Run(t.Context(), func() error {
+			if time.Now().Before(fitAt) {
+				return errors.New("a module is missing")
+			}
+			return nil
+		}, func(error) {})
+		if waited := time.Since(fitAt); !machine.founded || waited < listenTime {
+			t.Errorf("founded: %t, %s after the check has passed", machine.founded, waited)
+		}
+	})
 }

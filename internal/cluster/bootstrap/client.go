@@ -10,12 +10,14 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/netip"
 	"slices"
 	"time"
 
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/peer"
 )
@@ -30,11 +32,13 @@ const (
 	askTimeout = 20 * time.Second
 )
 
-// Each of these errors is a reason why an entry of the list is of no use. Its text follows the entry.
+// Each of these errors is a reason why a listed machine is of no use. Its text follows the machine's address.
 var (
 	errSilent       = errors.New("does not answer")
 	errUnresolved   = errors.New("is a name that does not resolve")
+	errTooMany      = fmt.Errorf("is a name with more than %d addresses", config.MaxListed)
 	errWrongSecret  = errors.New("has another secret")
+	errNoProof      = errors.New("answers without a proof of the secret")
 	errNoSecret     = errors.New("is in a cluster, and admits no machine by a secret")
 	errOtherFounder = errors.New("has not found this machine at the founder's address")
 	errLimited      = errors.New("refuses this machine's address after too many wrong secrets or tokens")
@@ -74,17 +78,52 @@ func keyOf(certificate *x509.Certificate) Key {
 	return sha256.Sum256(certificate.RawSubjectPublicKeyInfo)
 }
 
+// List returns the list with the given entries, whose requests this client sends.
+func (c *Client) List(entries []string) List {
+	return List{Entries: entries, Resolve: resolve, Ask: c.Ask}
+}
+
+// resolve implements List.Resolve. The name of a single machine stays a name, so that a join remembers it.
+func resolve(ctx context.Context, entry string) ([]string, error) {
+	found, err := lookup(ctx, entry)
+	switch {
+	case err != nil:
+		return nil, errUnresolved
+	case len(found) == 1 || slices.ContainsFunc(found, isLoopback):
+		return []string{entry}, nil
+	case len(found) > config.MaxListed:
+		return nil, errTooMany
+	}
+	addresses := make([]string, len(found))
+	for i, at := range found {
+		addresses[i] = at.String()
+	}
+	return addresses, nil
+}
+
+// lookup returns the sorted addresses of an entry. It omits the IPv6 addresses of a name with IPv4 addresses, because they
+// belong to the same machines.
+func lookup(ctx context.Context, entry string) ([]netip.AddrPort, error) {
+	found, err := candidates.ResolveAll(ctx, entry)
+	if len(found) > 0 && found[0].Addr().Is4() {
+		found = slices.DeleteFunc(found, func(at netip.AddrPort) bool { return at.Addr().Is6() })
+	}
+	return slices.Compact(found), err
+}
+
+func isLoopback(at netip.AddrPort) bool { return at.Addr().IsLoopback() }
+
 // Ask implements the type Ask.
-func (c *Client) Ask(ctx context.Context, entry string, r Request) Answer {
+func (c *Client) Ask(ctx context.Context, address string, r Request) Answer {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	answer := Answer{Entry: entry}
+	answer := Answer{Entry: address, Address: address}
 	secret, err := c.secret.read()
 	if err != nil {
-		answer.Err = errWrongSecret // The caller has just checked the file.
+		answer.Err = errWrongSecret // An applicant has just checked the file, and a member reports no such error.
 		return answer
 	}
-	session, err := c.dial(ctx, entry)
+	session, err := c.dial(ctx, address)
 	if err != nil {
 		answer.Err = err
 		return answer
@@ -96,19 +135,20 @@ func (c *Client) Ask(ctx context.Context, entry string, r Request) Answer {
 	return answer
 }
 
-func (c *Client) dial(ctx context.Context, entry string) (*peer.Session, error) {
-	address := entry
-	if candidates.IsName(entry) {
-		found, err := candidates.Resolve(ctx, entry)
-		if err != nil {
-			return nil, errUnresolved
-		}
-		// Debian's /etc/hosts maps a machine's own name to a loopback address, at which the agent does not listen.
-		if slices.ContainsFunc(found, func(at netip.AddrPort) bool { return at.Addr().IsLoopback() }) {
-			address = netip.AddrPortFrom(c.ownAddress().Addr(), found[0].Port()).String()
-		}
+// Dialable returns the address to dial for a listed machine. It differs for this machine's own name, which Debian's
+// /etc/hosts maps to a loopback address at which the agent does not listen.
+func (c *Client) Dialable(ctx context.Context, address string) string {
+	if !candidates.IsName(address) {
+		return address
 	}
-	session, err := peer.DialSession(ctx, address, c.Certificate)
+	if found, _ := lookup(ctx, address); slices.ContainsFunc(found, isLoopback) { // The dial reports a failed lookup.
+		return netip.AddrPortFrom(c.ownAddress().Addr(), found[0].Port()).String()
+	}
+	return address
+}
+
+func (c *Client) dial(ctx context.Context, address string) (*peer.Session, error) {
+	session, err := peer.DialSession(ctx, c.Dialable(ctx, address), c.Certificate)
 	switch {
 	case errors.Is(err, peer.ErrTooMany):
 		return nil, errLimited
@@ -137,8 +177,10 @@ func exchange(ctx context.Context, session *peer.Session, secret []byte, r Reque
 		return reply, errNoSecret
 	case response.StatusCode == http.StatusTooManyRequests:
 		return reply, errLimited
-	case !verify(response.Header.Get(proofHeader), secret, session.State, serverLabel):
+	case response.StatusCode == http.StatusForbidden:
 		return reply, errWrongSecret
+	case !verify(response.Header.Get(proofHeader), secret, session.State, serverLabel):
+		return reply, errNoProof
 	}
 	if json.NewDecoder(io.LimitReader(response.Body, maxReply)).Decode(&reply) != nil {
 		return Reply{}, errSilent

@@ -113,8 +113,19 @@ func TestServerMustProveTheSecret(t *testing.T) {
 			_, _ = w.Write([]byte(`{"cluster": "other", "admits": true}`))
 		})
 	})
-	if a := newTestClient(t, testSecret).Ask(t.Context(), address, Request{}); !errors.Is(a.Err, errWrongSecret) || a.Cluster != "" {
+	if a := newTestClient(t, testSecret).Ask(t.Context(), address, Request{}); !errors.Is(a.Err, errNoProof) || a.Cluster != "" {
 		t.Errorf("a reflected proof: %+v", a)
+	}
+}
+
+func TestFailedReplyIsNoWrongSecret(t *testing.T) {
+	t.Parallel()
+	address := listen(t, newTestClient(t, testSecret), func(*peer.Port) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
+	})
+	a := newTestClient(t, testSecret).Ask(t.Context(), address, Request{})
+	if !errors.Is(a.Err, errNoProof) || refusesSecret(a) {
+		t.Errorf("got %+v", a)
 	}
 }
 
@@ -134,7 +145,7 @@ func TestOnlyTheKeyAtAListedAddressBecomesControlNode(t *testing.T) {
 	t.Parallel()
 	control, listed, worker := newTestClient(t, testSecret), newTestClient(t, testSecret), newTestClient(t, testSecret)
 	admission := &Admission{
-		Entries: []string{serve(t, listed, inNoCluster)}, Ask: control.Ask,
+		List:        control.List([]string{serve(t, listed, inNoCluster)}),
 		Census:      func() Census { return Census{Cluster: "c", IsControl: true, HasWorker: true} },
 		CreateToken: func(_ context.Context, role string) (api.Secret, error) { return api.Secret(role), nil },
 	}

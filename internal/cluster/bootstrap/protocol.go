@@ -2,8 +2,8 @@
 // nodes, and a shared secret.
 //
 // An Applicant runs on a machine without a cluster, and either founds one or asks for a join token. An Admission runs on
-// a member, and hands out those tokens. Package joining then performs the join. Client and Handler carry the
-// messages, and authenticate both sides by the secret.
+// a member, and hands out those tokens. Package joining then performs the join. A member's Search finds other clusters at
+// the listed addresses. Client and Handler carry the messages, and authenticate both sides by the secret.
 //
 // The package runs in the agent. Start reading at applicant.go.
 package bootstrap
@@ -11,8 +11,8 @@ package bootstrap
 import (
 	"context"
 	"net/netip"
-	"sync"
 
+	"stellar.io/stellar/internal/base/ident"
 	"stellar.io/stellar/ipam"
 )
 
@@ -26,6 +26,20 @@ type Request struct {
 	Node    ipam.NodeID `json:"node,omitempty"`
 	Replace bool        `json:"replace,omitempty"` // the join is to replace a member
 	Listed  bool        `json:"listed,omitempty"`  // the sender has found itself in its own list
+	// Caller is set if the sender is a member that has lost its leader.
+	Caller Caller `json:"caller,omitzero"`
+}
+
+// Caller is a member that looks for its control nodes at the listed addresses. The zero value means none.
+type Caller struct {
+	Name    string `json:"name"`
+	Cluster string `json:"cluster"`
+}
+
+// isValid reports whether both texts are fit for a message.
+func (c Caller) isValid() bool {
+	const maxLength = 64
+	return ident.Name(c.Name, maxLength) && ident.Name(c.Cluster, maxLength)
 }
 
 // Reply is the state of a machine, and its decision about a token.
@@ -34,8 +48,12 @@ type Reply struct {
 	Admits  bool   `json:"admits,omitempty"`  // the machine is a control node
 	// OtherFounder is true if the machine has a founder's address, and has not found the sender there.
 	OtherFounder bool `json:"otherFounder,omitempty"`
+	// Heard is a member that has called this machine, which is in no cluster itself.
+	Heard Caller `json:"heard,omitzero"`
 
 	Token string `json:"token,omitempty"`
+	// Replace is true if the token is for taking the place of the member with the sender's name.
+	Replace bool `json:"replace,omitempty"`
 	// Reached is the listed address at which the sender has answered. It is set with a token for a control node.
 	Reached netip.AddrPort `json:"reached,omitzero"`
 	// Refusal and Fix explain why there is no token.
@@ -46,25 +64,15 @@ type Reply struct {
 // Responder replies to a request from the machine with the given key, which has proven that it knows the secret.
 type Responder func(ctx context.Context, from Key, r Request) Reply
 
-// Answer is the outcome of a request to one entry of the list.
+// Answer is the outcome of a request to one listed machine.
 type Answer struct {
 	Reply
-	Entry string         // HOST:PORT as listed
-	Key   Key            // of the machine that has replied
-	At    netip.AddrPort // the address that was dialled
-	Err   error          // why there is no reply; its text completes a sentence that begins with Entry
+	Entry   string         // HOST:PORT as listed
+	Address string         // Entry, or one of its addresses if Entry is a name with several
+	Key     Key            // of the machine that has replied
+	At      netip.AddrPort // the IP address that was dialled
+	Err     error          // why there is no reply; its text completes a sentence that begins with Address
 }
 
-// Ask sends a request to an entry of the list.
-type Ask func(ctx context.Context, entry string, r Request) Answer
-
-// survey asks all entries for their state at once, and returns the answers in the same order.
-func survey(ctx context.Context, ask Ask, entries []string) []Answer {
-	answers := make([]Answer, len(entries))
-	var asking sync.WaitGroup
-	for i, entry := range entries {
-		asking.Go(func() { answers[i] = ask(ctx, entry, Request{}) })
-	}
-	asking.Wait()
-	return answers
-}
+// Ask sends a request to the machine at HOST:PORT.
+type Ask func(ctx context.Context, address string, r Request) Answer

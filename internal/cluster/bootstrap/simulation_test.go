@@ -3,7 +3,6 @@ package bootstrap
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -12,18 +11,38 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/ipam"
 )
 
-// The simulation runs the real Applicant and Admission on five simulated machines. A cluster is a registry of its members,
-// which is available while a control node with the cluster's state runs. Every message and every write takes a random time,
-// so the faults hit each step of a founding and a join.
+// The simulation runs the real Applicant, Admission and Search on five simulated machines, of which the first three are
+// listed. A cluster is a registry of its members, which is available while a control node with the cluster's state runs.
+// Every message and every write takes a random time, so the faults hit each step of a founding and a join.
 
-var listedEntries = []string{"m0:9640", "m1:9640", "m2:9640"}
+const (
+	simMachines = 5
+	simListed   = 3
+	// sharedName has a DNS record for each listed machine.
+	sharedName = "control.example.com:9640"
+)
+
+// simLayout is the content of the configuration.
+type simLayout struct {
+	entries []string
+	founder string
+}
+
+var (
+	byAddress      = simLayout{[]string{addressOf(0), addressOf(1), addressOf(2)}, addressOf(0)}
+	byHostName     = simLayout{[]string{hostNameOf(0), hostNameOf(1), hostNameOf(2)}, hostNameOf(0)}
+	bySharedName   = simLayout{[]string{sharedName, addressOf(0)}, addressOf(0)}
+	onlySharedName = simLayout{[]string{sharedName}, sharedName}
+)
+
+func addressOf(i int) string  { return fmt.Sprintf("192.0.2.%d:9640", 10+i) }
+func hostNameOf(i int) string { return fmt.Sprintf("m%d.example.com:9640", i) }
 
 type simMember struct {
 	node ipam.NodeID
@@ -31,14 +50,19 @@ type simMember struct {
 }
 
 type simMachine struct {
-	name string
-	// These two fields are the machine's disk.
-	node    ipam.NodeID
-	cluster string
+	index int
+	name  string
+	// These three fields are the machine's disk.
+	node      ipam.NodeID
+	cluster   string
+	abandoned string
+
+	records [simListed]bool // the DNS records that the machine's resolver has
 
 	key     Key                // zero while the agent is stopped
 	stop    context.CancelFunc // kills the agent
 	respond Responder          // nil while the port is closed
+	search  *Search            // nil unless the agent runs as a member
 	cutOff  bool
 	waiting string // the agent's last report
 }
@@ -47,12 +71,15 @@ type simulation struct {
 	t      *testing.T
 	agents sync.WaitGroup
 
-	mu       sync.Mutex // guards the fields below, and all machines
-	rng      *rand.Rand
-	machines []*simMachine
-	clusters map[string]map[string]simMember // by ID and name
-	serial   uint64
-	log      []string
+	mu     sync.Mutex // guards the fields below, and all machines
+	rng    *rand.Rand
+	layout simLayout
+	// hasPartialName is true if sharedName may lack some records. No machine can then know the whole list.
+	hasPartialName bool
+	machines       []*simMachine
+	clusters       map[string]map[string]simMember // by ID and name
+	serial         uint64
+	log            []string
 }
 
 func (s *simulation) locked(f func()) {
@@ -77,12 +104,23 @@ func (s *simulation) delay() {
 	time.Sleep(d)
 }
 
-func (s *simulation) machineAt(entry string) *simMachine {
-	return s.machines[slices.Index(listedEntries, entry)]
+func (s *simulation) machineAt(address string) *simMachine {
+	return s.machines[slices.IndexFunc(s.machines, func(m *simMachine) bool { return address == addressOf(m.index) || address == hostNameOf(m.index) })]
 }
 
-func (s *simulation) isListed(m *simMachine) bool {
-	return slices.Contains(listedEntries, m.name+":9640")
+func (m *simMachine) isListed() bool { return m.index < simListed }
+
+func (s *simulation) isControl(m *simMachine) bool {
+	return m.cluster != "" && s.clusters[m.cluster][m.name].role == api.RoleServer
+}
+
+func (s *simulation) controls(id string) (count int) {
+	for member := range maps.Values(s.clusters[id]) {
+		if member.role == api.RoleServer {
+			count++
+		}
+	}
+	return count
 }
 
 // simAgent is one start of a machine's agent. It implements Machine.
@@ -90,6 +128,7 @@ type simAgent struct {
 	sim     *simulation
 	machine *simMachine
 	key     Key
+	done    <-chan struct{} // closed when the agent is killed
 }
 
 func (a simAgent) alive() bool { return a.machine.key == a.key }
@@ -98,10 +137,30 @@ func (a simAgent) reaches(to *simMachine) bool {
 	return a.alive() && (to == a.machine || !to.cutOff && !a.machine.cutOff)
 }
 
-func (a simAgent) ask(ctx context.Context, entry string, r Request) Answer {
-	s, to, silence := a.sim, a.sim.machineAt(entry), Answer{Entry: entry, Err: errSilent}
+func (a simAgent) list() List {
+	return List{Entries: a.sim.layout.entries, Resolve: a.resolve, Ask: a.ask}
+}
+
+func (a simAgent) resolve(_ context.Context, entry string) (addresses []string, err error) {
+	a.sim.locked(func() {
+		for i, hasRecord := range a.machine.records {
+			if entry == addressOf(i) || hasRecord && entry == hostNameOf(i) {
+				addresses = append(addresses, entry)
+			} else if hasRecord && entry == sharedName {
+				addresses = append(addresses, addressOf(i))
+			}
+		}
+	})
+	if len(addresses) == 0 {
+		return nil, errUnresolved
+	}
+	return addresses, nil
+}
+
+func (a simAgent) ask(ctx context.Context, address string, r Request) Answer {
+	s, to, silence := a.sim, a.sim.machineAt(address), Answer{Address: address, Err: errSilent}
 	var respond Responder
-	answer := Answer{Entry: entry, At: netip.MustParseAddrPort("192.0.2.1:9640")}
+	answer := Answer{Address: address, At: netip.MustParseAddrPort("192.0.2.1:9640")}
 	s.delay()
 	s.locked(func() {
 		if a.reaches(to) {
@@ -179,64 +238,113 @@ func (a simAgent) Join(_ context.Context, spec api.JoinSpec, _ netip.AddrPort) (
 func (a simAgent) store(id string) {
 	s, m := a.sim, a.machine
 	s.notef("%s stores %s", m.name, id)
-	for _, other := range s.machines {
-		if other.cluster != "" && other.cluster != id {
+	m.cluster = id
+	for _, other := range s.machines[:simListed] {
+		if other.cluster != "" && other.cluster != id && !s.hasPartialName {
 			s.t.Errorf("%s is in %s, while %s keeps the state of %s", m.name, id, other.name, other.cluster)
 		}
 	}
-	if role := s.clusters[id][m.name].role; s.isListed(m) != (role == api.RoleServer) {
-		s.t.Errorf("%s has the role %s", m.name, role)
+	mayBeWorker := !m.isListed() || s.hasPartialName
+	if isControl := s.isControl(m); isControl && !m.isListed() || !isControl && !mayBeWorker {
+		s.t.Errorf("%s has the role %s", m.name, s.clusters[id][m.name].role)
 	}
-	m.cluster = id
 	a.serveAsMember()
+}
+
+func (a simAgent) census(id string) Census {
+	s := a.sim
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := Census{Cluster: id, IsControl: s.isControl(a.machine), Voters: s.controls(id), Members: map[string]Member{}}
+	for _, m := range s.machines {
+		if member, ok := s.clusters[id][m.name]; ok {
+			c.Members[m.name] = Member{Node: member.node, Address: addressOf(m.index), Votes: member.role == api.RoleServer, IsDead: member.node != m.node}
+			c.HasWorker = c.HasWorker || member.role == api.RoleNode
+		}
+	}
+	return c
+}
+
+func (a simAgent) standing(id string) Standing {
+	s := a.sim
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	leads := func(m *simMachine) bool { return m.cluster == id && s.isControl(m) && m.search != nil && a.reaches(m) }
+	return Standing{Caller: Caller{Name: a.machine.name, Cluster: id}, IsControl: s.isControl(a.machine), HasLeader: slices.ContainsFunc(s.machines, leads)}
+}
+
+func (a simAgent) identify(_ context.Context, address string) (occupant Occupant) {
+	s, to := a.sim, a.sim.machineAt(address)
+	s.locked(func() {
+		switch {
+		case !a.reaches(to) || to.respond == nil:
+		case to.cluster != a.machine.cluster:
+			occupant.IsStranger = true
+		case !s.isControl(to):
+			occupant.Worker = to.name
+		}
+	})
+	return occupant
 }
 
 func (a simAgent) serveAsMember() {
 	s, m, id := a.sim, a.machine, a.machine.cluster
 	admission := &Admission{
-		Entries: listedEntries, Ask: a.ask,
-		Census: func() Census {
-			c := Census{Cluster: id, IsControl: s.isListed(m), Voters: 1, Names: map[string]ipam.NodeID{}}
-			s.locked(func() {
-				for name, member := range s.clusters[id] {
-					c.Names[name], c.HasWorker = member.node, c.HasWorker || member.role == api.RoleNode
-				}
-			})
-			return c
-		},
+		List: a.list(), Census: func() Census { return a.census(id) }, Release: func(ipam.NodeID) error { return nil },
 		CreateToken: func(_ context.Context, role string) (api.Secret, error) { return api.Secret(id + " " + role), nil },
 	}
+	search := &Search{List: a.list(), Standing: func() Standing { return a.standing(id) }, Identify: a.identify}
 	// A wait for a mutex does not let synctest's clock advance, so the requests for tokens queue at a channel.
 	turn := make(chan struct{}, 1)
-	m.respond = func(ctx context.Context, from Key, r Request) Reply {
+	m.search, m.respond = search, search.Observing(func(ctx context.Context, from Key, r Request) Reply {
 		if r.Name != "" {
 			turn <- struct{}{}
 			defer func() { <-turn }()
 		}
 		return admission.Respond(ctx, from, r)
-	}
+	})
+	ctx, cancel := context.WithCancel(s.t.Context())
+	s.agents.Go(func() { search.Run(ctx) })
+	s.agents.Go(func() {
+		<-a.done
+		cancel()
+	})
 }
 
-// start starts a machine's agent. With replace, the agent acts as `cluster join --replace` does.
-func (s *simulation) start(m *simMachine, replace bool) {
+// simCommand is what an operator types on a machine without a cluster.
+type simCommand int
+
+const (
+	typeNothing simCommand = iota
+	typeReplace            // `cluster join --replace`
+	typeInit               // `cluster init`
+)
+
+// start starts a machine's agent, which first runs the operator's command.
+func (s *simulation) start(m *simMachine, command simCommand) {
 	s.kill(m)
 	binary.BigEndian.PutUint64(m.key[:], s.next())
 	s.notef("%s starts", m.name)
-	agent := simAgent{s, m, m.key}
+	var ctx context.Context
+	ctx, m.stop = context.WithCancel(s.t.Context())
+	agent := simAgent{s, m, m.key, ctx.Done()}
 	if m.cluster != "" {
 		agent.serveAsMember()
 		return
 	}
-	var ctx context.Context
-	ctx, m.stop = context.WithCancel(s.t.Context())
-	applicant := &Applicant{Entries: listedEntries, Founder: listedEntries[0], Name: m.name, Node: m.node, Key: m.key, Ask: agent.ask, Machine: agent}
+	applicant := &Applicant{List: agent.list(), Founder: s.layout.founder, Abandoned: m.abandoned, Name: m.name, Node: m.node, Key: m.key, Machine: agent}
 	s.agents.Go(func() {
-		if replace {
-			if _, err := applicant.Join(ctx, api.JoinSpec{Replace: m.name}); err == nil {
-				return
-			}
+		err := errSilent
+		switch command {
+		case typeReplace:
+			_, err = applicant.Join(ctx, api.JoinSpec{Replace: m.name})
+		case typeInit:
+			err = agent.Found(ctx)
+		case typeNothing:
 		}
-		applicant.Run(ctx, func(err error) { s.locked(func() { m.waiting = Describe(err) }) })
+		if err != nil {
+			applicant.Run(ctx, func() error { return nil }, func(err error) { s.locked(func() { m.waiting = Describe(err) }) })
+		}
 	})
 }
 
@@ -244,90 +352,38 @@ func (s *simulation) kill(m *simMachine) {
 	if m.stop != nil {
 		m.stop()
 	}
-	m.key, m.respond, m.waiting = Key{}, nil, ""
+	m.key, m.respond, m.search, m.waiting = Key{}, nil, nil, ""
 }
 
-// wipe empties a machine's disk. It spares the last listed machine with the state of a cluster that has admitted a worker
-// node, because nothing can keep a founder from founding again after that loss.
-func (s *simulation) wipe(m *simMachine) {
-	holders := 0
-	for _, other := range s.machines[:len(listedEntries)] {
-		if other.cluster != "" {
-			holders++
-		}
-	}
-	if isLast := s.isListed(m) && m.cluster != "" && holders == 1; isLast && s.mayHaveWorker(m.cluster) {
-		return
-	}
+// reinstall empties a machine's disk, and boots the machine.
+func (s *simulation) reinstall(m *simMachine, abandoned string) {
 	s.notef("%s is wiped", m.name)
-	s.kill(m)
-	m.cluster, m.node = "", ipam.NodeID(fmt.Sprint("node-", s.next()))
+	m.cluster, m.node, m.abandoned = "", ipam.NodeID(fmt.Sprint("node-", s.next())), abandoned
+	s.start(m, typeNothing)
 }
 
-// mayHaveWorker reports whether all listed machines have joined the cluster at some time.
-func (s *simulation) mayHaveWorker(id string) bool {
-	servers := 0
-	for member := range maps.Values(s.clusters[id]) {
-		if member.role == api.RoleServer {
-			servers++
-		}
+// newSimulation returns machines that are off, and whose resolvers have all records.
+func newSimulation(t *testing.T, seed uint64, layout simLayout) *simulation {
+	s := &simulation{t: t, rng: rand.New(rand.NewPCG(seed, 0)), layout: layout, clusters: map[string]map[string]simMember{}}
+	for i := range simMachines {
+		node := ipam.NodeID(fmt.Sprint("node-", s.next()))
+		s.machines = append(s.machines, &simMachine{index: i, name: fmt.Sprint("m", i), node: node, records: allRecords})
 	}
-	return servers == len(listedEntries)
+	return s
 }
 
-func (s *simulation) injectFault() {
-	switch m := s.machines[s.rng.IntN(len(s.machines))]; s.rng.IntN(8) {
-	case 0:
-		s.notef("%s is killed", m.name)
-		s.kill(m)
-	case 1:
-		m.cutOff = !m.cutOff
-		s.notef("%s is cut off: %t", m.name, m.cutOff)
-	case 2, 3:
-		s.wipe(m)
-		s.start(m, false)
-	default:
-		m.cutOff = false
-		if m.key == (Key{}) {
-			s.start(m, false)
-		}
-	}
-}
+var allRecords = [simListed]bool{true, true, true}
 
-// settle ends all faults, and types `cluster join --replace` on each machine that asks for it.
-func (s *simulation) settle() error {
-	var waiting []error
-	for _, m := range s.machines {
-		m.cutOff = false
-		if mustReplace := strings.Contains(m.waiting, "--replace"); m.key == (Key{}) || m.cluster == "" && mustReplace {
-			s.start(m, mustReplace)
-		}
-		if m.cluster == "" {
-			waiting = append(waiting, fmt.Errorf("%s: %s", m.name, m.waiting))
-		}
-	}
-	return errors.Join(waiting...)
-}
-
-func (s *simulation) run() {
-	for i := range 5 {
-		s.machines = append(s.machines, &simMachine{name: fmt.Sprint("m", i), node: ipam.NodeID(fmt.Sprint("node-", s.next()))})
-	}
+// boot starts all machines in a random order.
+func (s *simulation) boot() {
 	for _, i := range s.rng.Perm(len(s.machines)) {
-		s.locked(func() { s.start(s.machines[i], false) })
+		s.locked(func() { s.start(s.machines[i], typeNothing) })
 		s.delay()
 	}
-	for range 60 {
-		s.locked(s.injectFault)
-		s.delay()
-	}
-	err := errors.New("not settled")
-	for end := time.Now().Add(30 * time.Minute); err != nil && time.Now().Before(end); time.Sleep(time.Minute) {
-		s.locked(func() { err = s.settle() })
-	}
-	if err != nil {
-		s.t.Errorf("no single cluster after the faults:\n%v", err)
-	}
+}
+
+// end stops all agents, and prints the log of a failed run.
+func (s *simulation) end() {
 	s.locked(func() {
 		for _, m := range s.machines {
 			s.kill(m)
@@ -338,28 +394,3 @@ func (s *simulation) run() {
 		s.t.Log(strings.Join(s.log, "\n"))
 	}
 }
-
-// TestOneClusterThroughFaults checks that there are never two clusters, that the list alone decides the roles, and that all
-// machines end up in the cluster.
-func TestOneClusterThroughFaults(t *testing.T) {
-	t.Parallel()
-	refounded := 0
-	for seed := range uint64(simulatedSeeds) {
-		synctest.Test(t, func(t *testing.T) {
-			s := &simulation{t: t, rng: rand.New(rand.NewPCG(seed, 0)), clusters: map[string]map[string]simMember{}}
-			s.run()
-			if len(s.clusters) > 1 {
-				refounded++
-			}
-		})
-		if t.Failed() {
-			t.Fatalf("seed %d", seed)
-		}
-	}
-	if refounded == 0 {
-		t.Error("no seed has wiped a cluster during its founding")
-	}
-	t.Logf("%d seeds, %d with a second founding after the loss of all state", simulatedSeeds, refounded)
-}
-
-const simulatedSeeds = 400

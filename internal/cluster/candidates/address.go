@@ -36,6 +36,12 @@ func Public(addr netip.Addr) bool {
 
 // Resolve returns up to maxResolved addresses for a candidate, IPv4 first.
 func Resolve(ctx context.Context, candidate string) ([]netip.AddrPort, error) {
+	all, err := ResolveAll(ctx, candidate)
+	return all[:min(len(all), maxResolved)], err
+}
+
+// ResolveAll is Resolve without a limit.
+func ResolveAll(ctx context.Context, candidate string) ([]netip.AddrPort, error) {
 	host, portText, err := net.SplitHostPort(candidate)
 	if err != nil {
 		return nil, err
@@ -53,5 +59,5 @@ func Resolve(ctx context.Context, candidate string) ([]netip.AddrPort, error) {
 		out = append(out, netip.AddrPortFrom(ip.Unmap(), uint16(port)))
 	}
 	slices.SortFunc(out, netip.AddrPort.Compare)
-	return out[:min(len(out), maxResolved)], nil
+	return out, nil
 }

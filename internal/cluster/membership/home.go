@@ -104,7 +104,7 @@ func (n *Self) PreferListed(ctx context.Context, entries []string) {
 	var h Home
 	sources := map[netip.Addr]bool{}
 	for _, entry := range entries {
-		found, _ := candidates.Resolve(ctx, entry) // The survey reports a name that does not resolve.
+		found, _ := candidates.ResolveAll(ctx, entry) // The survey reports a name that does not resolve.
 		for _, at := range found {
 			if !at.Addr().IsGlobalUnicast() { // Debian's /etc/hosts maps a machine's own name to a loopback address.
 				continue

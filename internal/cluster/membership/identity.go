@@ -76,8 +76,8 @@ var aside = []string{"journal", "tls", "subnet.json", "raft"}
 // LoadIdentity reads the identity in dir, or makes one: for a directory that has
 // none, and at each start for one that never had to do with a cluster, since a template
 // of virtual machines may have been copied with it. It is durable when LoadIdentity
-// returns. name "" keeps the name of before, whatever the host is called by now, or takes
-// the host's. For a node that has left its cluster, a different name is no error. It takes effect when
+// returns. With the name "", a node takes its host's name until it is admitted, and keeps its name
+// from then on. For a node that has left its cluster, a different name is no error. It takes effect when
 // the node joins or creates the next cluster.
 func LoadIdentity(dir, name string) (Identity, error) {
 	id, known, err := readIdentity(dir)
@@ -85,13 +85,14 @@ func LoadIdentity(dir, name string) (Identity, error) {
 	switch {
 	case err != nil:
 		return Identity{}, err
-	case !known:
-		return makeIdentity(dir, name)
-	case name != "" && name != id.Name && id.neverAdmitted(dir):
+	case !known, id.neverAdmitted(dir):
+		if name, err = nameToTake(name); err != nil || known && name == id.Name {
+			return id, err
+		}
 		if err := os.RemoveAll(filepath.Join(dir, TLSDir)); err != nil {
 			return Identity{}, err
 		}
-		return makeIdentity(dir, name)
+		return Identity{ID: ipam.NodeID(RandomID()), Name: name}.Install(dir)
 	case renamed && !id.Restored && !wasRemoved(dir):
 		return Identity{}, fmt.Errorf("%w: node-name is %q, but this node joined as %q and cannot be renamed while it is a member; omit --node-name, or type: %s",
 			ErrNameChanged, name, id.Name, hint.SetConfig("node-name", id.Name).String())
@@ -180,19 +181,19 @@ func (id Identity) neverAdmitted(dir string) bool {
 	})
 }
 
-func makeIdentity(dir, name string) (Identity, error) {
-	if name == "" {
-		host, err := os.Hostname()
-		if err != nil {
-			return Identity{}, fmt.Errorf("node name: %w", err)
-		}
-		if err := config.ValidateNodeName(host); err != nil {
-			return Identity{}, fmt.Errorf("the host name is not a valid node name: %w; pass --node-name, or type: %s", err, hint.SetConfig("node-name", "NAME").String())
-		}
-		name = host
+// nameToTake returns the name of a node that has not been admitted yet: the configured name, or else the host's.
+func nameToTake(configured string) (string, error) {
+	if configured != "" {
+		return configured, nil
 	}
-	id := Identity{ID: ipam.NodeID(RandomID()), Name: name}
-	return id.Install(dir)
+	host, err := os.Hostname()
+	if err != nil {
+		return "", fmt.Errorf("node name: %w", err)
+	}
+	if err := config.ValidateNodeName(host); err != nil {
+		return "", fmt.Errorf("the host name is not a valid node name: %w; pass --node-name, or type: %s", err, hint.SetConfig("node-name", "NAME").String())
+	}
+	return host, nil
 }
 
 // Install binds the identity to this machine and writes it into dir.

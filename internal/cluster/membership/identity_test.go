@@ -8,6 +8,9 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/lone"
 )
 
 // asks leaves in dir what a node has that once asked for a certificate.
@@ -139,9 +142,49 @@ func TestIdentityKeepsName(t *testing.T) {
 	if _, err := LoadIdentity(dir, "localhost"); err != nil {
 		t.Fatal(err)
 	}
-	asks(t, dir)
+	admit(t, dir)
 	if id, err := LoadIdentity(dir, ""); err != nil || id.Name != "localhost" {
 		t.Errorf("identity %+v, %v", id, err)
+	}
+}
+
+// admit leaves in dir what a node has that a cluster has admitted.
+func admit(t *testing.T, dir string) {
+	t.Helper()
+	asks(t, dir)
+	if err := os.WriteFile(filepath.Join(dir, TLSDir, "node.crt"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestNameFollowsHostUntilAdmission starts a node under its host's former name, which a refused join has used.
+func TestNameFollowsHostUntilAdmission(t *testing.T) {
+	t.Parallel()
+	host, err := os.Hostname()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, isAdmitted := range []bool{false, true} {
+		c := lone.Config(t)
+		c.NodeName = "former-" + RandomID()
+		n, err := Load(options(c))
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.opts.Config.NodeName = ""
+		asks(t, c.DataDir)
+		want := host
+		if isAdmitted {
+			admit(t, c.DataDir)
+			want = c.NodeName
+		}
+		err = n.FollowHostName()
+		if restarts := errors.Is(err, api.ErrRenaming) && len(n.Restart) == 1; restarts == isAdmitted {
+			t.Errorf("admitted: %t; got %v", isAdmitted, err)
+		}
+		if id, err := LoadIdentity(c.DataDir, ""); err != nil || id.Name != want {
+			t.Errorf("admitted: %t; the restart gives %+v, %v", isAdmitted, id, err)
+		}
 	}
 }
 

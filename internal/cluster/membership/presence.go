@@ -20,6 +20,13 @@ import (
 // instead of ready.
 const unansweredProbes = 3
 
+// IsSilent reports whether a peer's machine is dead, or has never answered this node's probes. The latter is all that a
+// restored node can know.
+func IsSilent(p monitor.Peer) bool {
+	hasNeverAnswered := p.State == monitor.Unknown && !p.RelayDown && p.Unanswered >= unansweredProbes
+	return p.Down() || hasNeverAnswered
+}
+
 // Presence records which members are up. It relies on the servers' connections to the agents, and falls back to the
 // peer monitor when the servers have no information.
 type Presence struct {

@@ -114,6 +114,7 @@ type Self struct {
 	listed    atomic.Pointer[Home]      // see PreferListed
 	opened    atomic.Pointer[place]     // nil before the node-to-node port opens
 	listening pendingListener           // the socket that a join has opened
+	renaming  atomic.Bool               // see IsRenaming
 	verified  bool                      // the store was found intact when this process began
 	broken    error                     // non-nil if a store exists but cannot be used
 	router    bool                      // this machine is an infrastructure router
@@ -171,6 +172,27 @@ func Look(c config.Config) (*Self, error) {
 
 // Identity returns this node's identity.
 func (n *Self) Identity() Identity { return n.id }
+
+// FollowHostName makes a node that has not been admitted yet restart if its host has been renamed, because all its parts
+// have the old name. The error then wraps api.ErrRenaming.
+func (n *Self) FollowHostName() error {
+	if !n.id.neverAdmitted(n.opts.Config.DataDir) {
+		return nil
+	}
+	name, err := nameToTake(n.opts.Config.NodeName)
+	if err != nil {
+		return api.Errorf(api.CodeConflict, "%w", err)
+	}
+	if name == n.id.Name {
+		return nil
+	}
+	n.renaming.Store(true)
+	n.StartAnew()
+	return api.Errorf(api.CodeNoLeader, "%w, %s", api.ErrRenaming, name).WithHint("try again")
+}
+
+// IsRenaming reports whether FollowHostName has asked for a restart.
+func (n *Self) IsRenaming() bool { return n.renaming.Load() }
 
 // Start returns this start of the node. Each call of Load makes a new one.
 func (n *Self) Start() peer.Start { return n.start }

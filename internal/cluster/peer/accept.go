@@ -215,7 +215,7 @@ func (p *Port) logRefusal(raw net.Conn, err error) {
 			attrs = append(attrs, slog.Any("node", r.peer.Identity))
 		}
 		p.quiet.warn(remoteIP(raw), codeOf(r.err), "refused a connection", attrs...)
-	case errors.As(err, &op) && op.Op == "remote error": // a TLS alert
+	case errors.As(err, &op) && op.Op == "remote error" && p.cfg.Certificate == nil: // A TLS alert is normal for a self-signed certificate.
 		p.quiet.warn(remoteIP(raw), codeOther, "the other side did not accept this node's certificate", from, slog.Any("error", err))
 	default:
 		p.cfg.Logger.LogAttrs(context.Background(), slog.LevelDebug, "connection without a handshake", from, slog.Any("error", err))

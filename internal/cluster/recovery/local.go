@@ -68,7 +68,7 @@ func Load(o membership.Options, host Host) (*Local, error) {
 func (l *Local) Node() *membership.Self { return l.self }
 
 // ResetFile is a marker in the data directory that exists while a reset is in progress. A process that finds it must
-// complete the reset before loading the node.
+// complete the reset before loading the node. The file is empty, or has the ID that was passed to Abandon.
 const ResetFile = "reset"
 
 // Reset makes a removed node delete all cluster data and restart. If the node has not been removed from its cluster,
@@ -100,7 +100,15 @@ func (l *Local) ForceReset(m *membership.Member) error {
 	if hasLeader && !m.Alone() {
 		return ResetRefusal()
 	}
-	if err := atomicfile.Write(l.self.Path(ResetFile), nil, 0o600); err != nil {
+	return l.reset("")
+}
+
+// Abandon resets the node even if its cluster works. It is for a member of one of two clusters that have formed from the
+// same list, and takes the ID of the node's own cluster.
+func (l *Local) Abandon(cluster string) error { return l.reset(cluster) }
+
+func (l *Local) reset(abandoned string) error {
+	if err := atomicfile.Write(l.self.Path(ResetFile), []byte(abandoned), 0o600); err != nil {
 		return err
 	}
 	l.resetting.Store(true)

@@ -125,6 +125,16 @@ func (rc *Reclaimer) takeClaim(ctx context.Context, c peerapi.Caller, claim peer
 	return out, nil
 }
 
+// ExcuseFromReclaim lets the reclaim phase end without a member whose machine was reinstalled, and so holds nothing. It
+// returns an error until the phase has ended, because no member can be replaced before that.
+func (rc *Reclaimer) ExcuseFromReclaim(id ipam.NodeID) error {
+	if !rc.member.Reclaiming() {
+		return nil
+	}
+	rc.claims.note(rc.member.Incarnation(), id, claimNote{name: rc.member.NameOf(id)})
+	return api.Errorf(api.CodeNotInitialized, "the restored cluster still waits for other nodes").WithHint("`stellar status` on that control node names them")
+}
+
 // registerClaim adds the remote node c and its claimed subnet to the replicated state.
 //
 // A restored state does not know the nodes that joined after the backup was taken. Their certificates are accepted as
