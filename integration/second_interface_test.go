@@ -68,7 +68,8 @@ func (m *machine) listensAt(port, want string) {
 		for line := range strings.Lines(m.host.Run(m.t, "ss", "-Hltn", "sport", "=", ":"+port)) {
 			got = append(got, strings.TrimSuffix(strings.Fields(line)[3], ":"+port))
 		}
-		if slices.Sort(got); strings.Join(got, " ") != want {
+		slices.Sort(got)
+		if strings.Join(got, " ") != want {
 			return fmt.Errorf("it listens at %s", got)
 		}
 		return nil

@@ -71,7 +71,8 @@ func (n *Self) placeFor(h Home) (p place) {
 			p.public = publicBeside(p.own)
 		}
 	}
-	if listen = cmp.Or(listen, p.own); !listen.IsValid() {
+	listen = cmp.Or(listen, p.own)
+	if !listen.IsValid() {
 		return place{advertise: p.advertise}
 	}
 	p.listen, p.uplinks = netip.AddrPortFrom(listen, c.ListenPort()), strings.Join(hostaddr.Uplinks(p.own), " ")

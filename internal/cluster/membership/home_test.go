@@ -5,9 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/lone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -126,6 +128,38 @@ func TestFirstNodeOffersOnlyPublicAddress(t *testing.T) {
 	n.settle(Home{Toward: firstNode, KeepsPublic: true})
 	n.wantAfter("", "192.168.56.12")
 	n.wantAfter("ip address flush dev eth0; ip address add 198.51.100.2/24 dev eth0; ip route add default via 198.51.100.1", "192.168.56.12 198.51.100.2")
+}
+
+func TestFirstJoinMovesNode(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		settings, dialled, want string
+		moves                   bool
+	}{
+		"second interface":   {"", "192.168.56.12", "192.168.56.12", true},
+		"wildcard":           {"listen = '0.0.0.0:9640'", "192.168.56.12", "0.0.0.0 192.168.56.12", true},
+		"own address":        {"", "10.0.2.15", "10.0.2.15", false},
+		"containers' bridge": {"listen = '0.0.0.0:9640'", "172.17.0.1", "0.0.0.0 10.0.2.15", false},
+		"chosen address":     {"listen = '0.0.0.0:9640'\nadvertise = 'eth0'", "192.168.56.12", "0.0.0.0 10.0.2.15", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := newTwoCards(t, tt.settings)
+			n.host.Run(t, "sh", "-ec", "ip link add docker0 type bridge; ip address add 172.17.0.1/16 dev docker0; ip link set docker0 up")
+			n.settle(Home{})
+			var registration ipam.RegisterNode
+			n.do(func() error { registration = n.Registration(); return nil })
+			lone.Init(t, n.StoreConfig(), registration)
+			member, _ := runStore(t, n.Self)
+
+			err := n.host.Do(func() error { return member.AdoptAddress(netip.MustParseAddr(tt.dialled), firstNode) })
+			asksForRetry, restarts := api.CodeOf(err) == api.CodeNoLeader, len(n.Restart) > 0
+			if (err != nil) != tt.moves || asksForRetry != tt.moves || restarts != tt.moves {
+				t.Errorf("the answer is %v, and the node restarts: %t", err, restarts)
+			}
+			n.wantAfter("", tt.want)
+		})
+	}
 }
 
 func TestListedMachineChoosesAddress(t *testing.T) {
