@@ -218,7 +218,7 @@ func (f *fastPath) attachUplinks(c *nlx.Conn) (errs error) {
 		if _, known := f.nextHops[s.Via]; known || !s.Via.Is4() {
 			continue
 		}
-		route, err := c.LookupRoute(nlx.Query{Dst: s.Via})
+		route, err := c.LookupNextHop(s.Via)
 		errs = errors.Join(errs, err)
 		if err != nil || route.Err != nil || route.Via.IsValid() { // not adjacent
 			continue

@@ -189,7 +189,7 @@ func viasOf(s portforward.Spec) (all []netip.Addr) {
 // If the kernel has no neighbour entry for the node, nextHop reuses the previous MAC address, which may be outdated. It
 // does not stay outdated for long, because the regular probes between nodes make the kernel resolve the address again.
 func (pf *portForwards) nextHop(c *nlx.Conn, h *hostState, via netip.Addr) (hop portforward.NextHop, ok bool) {
-	route, err := c.LookupRoute(nlx.Query{Dst: via})
+	route, err := c.LookupNextHop(via)
 	i := slices.IndexFunc(h.Links, func(l nlx.Link) bool { return l.Index == route.Index })
 	onLink := err == nil && route.Err == nil && !route.Routed
 	if !onLink || i < 0 {

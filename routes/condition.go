@@ -19,15 +19,16 @@ const (
 )
 
 // asymmetric returns the interface on which peers send to this node, and the
-// peers that this node reaches by another one. The kernel drops their packets
-// there if rp_filter is strict.
+// peers whose containers or hosts this node reaches by another one. The kernel
+// drops their packets or ARP requests there if rp_filter is strict.
 func asymmetric(w Wants, goals []goal, answers map[netip.Addr]nlx.Lookup) (index int, nodes []string) {
 	self, ok := answers[w.Address]
 	if !ok || self.Err != nil || self.Type != unix.RTN_LOCAL || self.Index <= loopback {
 		return 0, nil
 	}
 	for _, g := range goals {
-		if g.Kind == Via && g.state == "" && !g.tunnelled() && g.index != self.Index {
+		isPlain := g.Kind == Via && g.state == "" && !g.tunnelled()
+		if isPlain && (g.index != self.Index || answers[g.Gateway].Diverted) {
 			nodes = append(nodes, g.leadsTo())
 		}
 	}

@@ -380,3 +380,43 @@ func testFlips(t *testing.T, flips int) {
 		t.Errorf("%d repairs told", n)
 	}
 }
+
+// TestVPNRoutesOwnLAN: the routes to peers stay on the shared link when a VPN routes that LAN too.
+func TestVPNRoutesOwnLAN(t *testing.T) {
+	t.Parallel()
+	for name, script := range map[string]string{
+		"in its own table":     "ip route add 192.0.2.0/24 dev vpn0 table 52; ip rule add pref 5270 lookup 52",
+		"as a default route":   "ip route add default via 100.101.1.9 table 52; ip rule add pref 5270 lookup 52",
+		"with a longer prefix": "ip route add 192.0.2.0/25 dev vpn0",
+		"through its gateway":  "ip route add 192.0.2.0/25 via 100.101.1.9",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			host := testx.NewLAN(t, 1).Hosts[0]
+			host.Run(t, "sh", "-ec", `sysctl -q net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth0.rp_filter=2
+				ip tuntap add vpn0 mode tun; ip address add 100.101.1.2/24 dev vpn0; ip link set vpn0 up; `+script)
+			m, _ := startAt(t, host)
+			m.expect(t, host, "b", OK, ipB, true)
+			if c := m.Conditions(); len(c) != 0 {
+				t.Errorf("conditions: %v", c)
+			}
+			// A strict filter drops the peers' ARP requests, because the host would answer those peers through the VPN.
+			host.Run(t, "sysctl", "-q", "net.ipv4.conf.eth0.rp_filter=1")
+			eventually(t, "the strict filter is reported", func() bool {
+				c := m.Conditions()
+				return len(c) == 1 && c[0].Name == "rp_filter" && c[0].Subject == "eth0"
+			})
+		})
+	}
+}
+
+// TestOperatorsRouteToPeer: a route of the main table still moves a peer to a second cable, or behind a router.
+func TestOperatorsRouteToPeer(t *testing.T) {
+	t.Parallel()
+	host := testx.NewLAN(t, 1).Hosts[0]
+	host.Run(t, "sh", "-ec", `ip link add eth1 type veth peer name far; ip link set far up; ip link set eth1 up
+		ip route add 192.0.2.2 dev eth1; ip route add 192.0.2.3 via 192.0.2.254`)
+	m, _ := startAt(t, host)
+	m.expect(t, host, "b", OK, "172.16.4.0/22 via 192.0.2.2 dev eth1", true)
+	m.expect(t, host, "c", NotAdjacent, ipC, false)
+}

@@ -39,11 +39,11 @@ func (f *fakeFIB) Routes() ([]nlx.Route, error) {
 
 func (f *fakeFIB) FamilyRoutes(int) ([]nlx.Route, error) { return nil, nil }
 
-func (f *fakeFIB) LookupRoute(q nlx.Query) (nlx.Lookup, error) {
+func (f *fakeFIB) LookupNextHop(a netip.Addr) (nlx.Lookup, error) {
 	switch {
 	case f.fails():
 		return nlx.Lookup{}, errFake
-	case f.offLink[q.Dst]:
+	case f.offLink[a]:
 		return nlx.Lookup{Err: unix.ENETUNREACH}, nil
 	}
 	return nlx.Lookup{Route: nlx.Route{Type: unix.RTN_UNICAST, Index: eth0}}, nil
@@ -162,7 +162,7 @@ func checkRight(t *rapid.T, w Wants, f *fakeFIB) {
 	goals := desired(w)
 	answers := map[netip.Addr]nlx.Lookup{}
 	for _, a := range nextHops(goals) {
-		answers[a], _ = f.LookupRoute(nlx.Query{Dst: a})
+		answers[a], _ = f.LookupNextHop(a)
 	}
 	locate(goals, answers, ethName)
 	want := map[key]nlx.Route{}

@@ -15,7 +15,7 @@ import (
 type fib interface {
 	Routes() ([]nlx.Route, error)
 	FamilyRoutes(family int) ([]nlx.Route, error)
-	LookupRoute(nlx.Query) (nlx.Lookup, error)
+	LookupNextHop(netip.Addr) (nlx.Lookup, error)
 	change(action) error
 	name(index int) string
 	rpFilter(device string) (int, error)
@@ -148,7 +148,7 @@ func (r *round) ask(w Wants, goals []goal) error {
 		if _, known := r.answers[a]; known {
 			continue
 		}
-		answer, err := r.k.LookupRoute(nlx.Query{Dst: a})
+		answer, err := r.k.LookupNextHop(a)
 		if err != nil {
 			return err
 		}

@@ -227,12 +227,18 @@ func (k *collector) routes() (err error) {
 	}
 	ask(&h.Plain, nlx.Query{Dst: f.Remote.Address})
 	ask(&h.Back, nlx.Query{Dst: f.Local.Address})
-	ask(&h.ToNextHop, nlx.Query{Dst: f.NextHop})
 	if f.Local.Kind == api.TraceContainer && door.Index != 0 {
 		ask(&h.Out, nlx.Query{Dst: f.Remote.Address, Src: f.Local.Address, In: door.Index})
 	}
 	if err != nil {
 		return err
+	}
+	if f.NextHop.IsValid() {
+		hop, err := k.conn.LookupNextHop(f.NextHop)
+		if err != nil {
+			return err
+		}
+		h.ToNextHop = k.routeOf(hop)
 	}
 	h.Main = k.longest(f.Remote.Address)
 	for _, r := range k.Rules {

@@ -1,6 +1,7 @@
 package lan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -28,18 +29,12 @@ func ProbeNextHop(addr netip.Addr) error {
 		return err
 	}
 	defer host.Close()
-	routes, err := host.RouteGet(addr.AsSlice())
-	if err != nil {
+	route, err := host.LookupNextHop(addr)
+	if err := errors.Join(err, route.Err); err != nil {
 		return fmt.Errorf("route to %s: %w", addr, err)
 	}
-	if len(routes) == 0 {
-		return nil
-	}
-	hop := addr
-	if routes[0].Gw != nil {
-		hop = nlx.IP(routes[0].Gw)
-	}
-	entry, err := host.NeighGet(routes[0].LinkIndex, hop)
+	hop := cmp.Or(route.Via, addr)
+	entry, err := host.NeighGet(route.Index, hop)
 	if errors.Is(err, unix.ENOENT) {
 		return nil
 	}

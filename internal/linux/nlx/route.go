@@ -190,6 +190,8 @@ type Lookup struct {
 	Table uint32
 	// Err is set if there is no route, or if the route rejects the packet.
 	Err error
+	// Diverted is set by LookupNextHop if the host's own packets to the address leave by another interface.
+	Diverted bool
 }
 
 // LookupRoute returns the route that the kernel would use for a packet, considering all rules and tables. An unroutable

@@ -165,15 +165,15 @@ func (w *Ways) exchange(ctx context.Context, o neighbour, index int, mac net.Har
 	return linkproof.Exchange{Interface: index, MAC: mac, From: w.cfg.Subnet.Addr(), To: to.Prefix.Addr(), Nonce: nonce}.Run(ctx, enough)
 }
 
-// onLink reports whether the kernel's route to a is direct, meaning that it uses neither a gateway nor the tunnel. It
-// also returns the index of the outgoing interface.
+// onLink reports whether a can be a next hop, meaning that its route uses neither a gateway nor the tunnel. It also
+// returns the index of the link.
 func (w *Ways) onLink(a netip.Addr) (index int, ok bool) {
 	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		return 0, false
 	}
 	defer c.Close()
-	l, err := c.LookupRoute(nlx.Query{Dst: a})
+	l, err := c.LookupNextHop(a)
 	if err != nil || l.Err != nil {
 		return l.Index, false
 	}
