@@ -61,8 +61,15 @@ func TestFirstNodeBehindNAT(t *testing.T) {
 	neighbour.startAgent()
 	neighbour.joinAt(server, "192.168.1.11")
 	neighbour.takes("direct", server.node)
-	neighbour.serve("web")
+	inside := neighbour.serve("web").Address
 	home.asks(neighbour)
+
+	// Only its own LAN can dial the neighbour, so the home reaches it through the first node.
+	home.takes("relay", neighbour.node)
+	home.awaitPacket("web", inside)
+	neighbour.awaitPacket("web", home.await("web", "attached").Address)
+	neighbour.takes("direct", server.node)
+	neighbour.awaitPacket("web", target)
 
 	neighbour.outlivesClone(cloud, 13, server, "192.168.1.11")
 }

@@ -1,6 +1,10 @@
 package ipam
 
-import "testing"
+import (
+	"bytes"
+	"fmt"
+	"testing"
+)
 
 // factsCmd is what node n says of itself.
 func factsCmd(n int) SetFacts {
@@ -31,6 +35,33 @@ func TestSetFacts(t *testing.T) {
 		t.Error("a removed node has left facts behind, or is the relay")
 	}
 	equal(t, "check", s.Check(), nil)
+}
+
+// TestUnreachedFrom: the list raises the cluster's level only when it is used, and keeps the first LAN's empty ID.
+func TestUnreachedFrom(t *testing.T) {
+	t.Parallel()
+	s, c := cluster(t, 2), factsCmd(1)
+	level := func() int { record, _ := s.Cluster(); return record.Level }
+	ok(t, s, c)
+	equal(t, "the level is raised", level() >= UnreachedLevel, false)
+	c.UnreachedFrom = LANsOf(string(nodeID(2)), "")
+	ok(t, s, c)
+	equal(t, "level", level(), UnreachedLevel)
+	restored, err := Restore(bytes.NewReader(written(t, s)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, _ := restored.Facts(c.Node)
+	for lan, want := range map[string]bool{"": false, string(nodeID(2)): false, c.LAN: true, string(nodeID(3)): true} {
+		equal(t, "accepts from LAN "+lan, f.AcceptsFrom(lan), want)
+	}
+	c.UnreachedFrom = LANsOf("home")
+	refused(t, s, ErrInvalid, c)
+	c.UnreachedFrom = ""
+	for i := range MaxLANs + 1 {
+		c.UnreachedFrom += LANsOf(fmt.Sprintf("%032x", i))
+	}
+	refused(t, s, ErrInvalid, c)
 }
 
 func TestSet(t *testing.T) {

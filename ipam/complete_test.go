@@ -37,8 +37,12 @@ var codecs = map[reflect.Type]func(any) ([]byte, any, error){
 		func(d *decoder) storedRequest { id, r := d.request(); return storedRequest{id, r} }),
 	reflect.TypeFor[Token](): codec((*encoder).token, (*decoder).token),
 	reflect.TypeFor[Facts](): codec(
-		func(e *encoder, f Facts) { e.facts(f); e.bool(f.NoIPv6) }, // fullState has its record
-		func(d *decoder) Facts { f := d.facts(); f.NoIPv6 = d.bool(); return f }),
+		func(e *encoder, f Facts) { e.facts(f); e.bool(f.NoIPv6); e.text(string(f.UnreachedFrom)) }, // fullState has their records
+		func(d *decoder) Facts {
+			f := d.facts()
+			f.NoIPv6, f.UnreachedFrom = d.bool(), LANs(d.text())
+			return f
+		}),
 	reflect.TypeFor[storedService](): codec(
 		func(e *encoder, s storedService) { e.service(s.Key, s.Service) },
 		func(d *decoder) storedService { k, s := d.service(); return storedService{k, s} }),

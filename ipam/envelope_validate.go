@@ -107,7 +107,7 @@ func checkSizes(c Command) error {
 	case RemoveNode:
 		return checkNodeSize(c.Node)
 	case SetFacts:
-		return errors.Join(checkNodeSize(c.Node), checkSize("LAN id", c.LAN, maxID))
+		return errors.Join(checkNodeSize(c.Node), checkSize("LAN id", c.LAN, maxID), checkSize("list of LANs", string(c.UnreachedFrom), MaxLANs*(maxID+1)))
 	case CreateToken:
 		return checkSize("token id", c.ID, maxID)
 	case RevokeToken:

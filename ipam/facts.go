@@ -21,6 +21,14 @@ type Facts struct {
 	// NoIPv6: the cluster has IPv6 on, but the node cannot use it. Snapshots keep it in a record
 	// of its own (tagNoIPv6).
 	NoIPv6 bool
+	// UnreachedFrom lists the other LANs from which a dial to the node has failed. Snapshots keep it
+	// in a record of its own (tagUnreached).
+	UnreachedFrom LANs
+}
+
+// AcceptsFrom reports whether the nodes of a LAN can dial this node.
+func (f Facts) AcceptsFrom(lan string) bool {
+	return lan == f.LAN || !f.Hidden && !f.UnreachedFrom.Contains(lan)
 }
 
 func (f Facts) validate() error {
@@ -34,7 +42,7 @@ func (f Facts) validate() error {
 	case (f.Key == [32]byte{}) != (f.Port == 0):
 		return errors.New("a tunnel needs both a key and a port")
 	}
-	return nil
+	return f.UnreachedFrom.validate()
 }
 
 // Facts returns what a member says of the ways to it; false: nothing yet.
@@ -81,6 +89,8 @@ func (t *tables) checkFacts() error {
 			return f.validate()
 		case f.NoIPv6 && t.cluster.Level < IPv6Level:
 			return errors.New("IPv6 facts of " + string(id) + " below their level")
+		case f.UnreachedFrom != "" && t.cluster.Level < UnreachedLevel:
+			return errors.New("the LANs that cannot dial " + string(id) + " are below their level")
 		case f.Key != [32]byte{} && keys[f.Key] != "":
 			return errors.New(string(id) + " has the tunnel key of " + string(keys[f.Key]))
 		}

@@ -15,7 +15,7 @@ import (
 // cluster to it (Cluster.Level), for good: it is in every member's log.
 
 // Level is what this program can read and write. Level 1 is that of the first programs.
-const Level = 9
+const Level = 10
 
 // since has the level of each field, command and enum value of ipam.proto that is not of
 // level 1, by its full name: a command is a field of message Command. A test fails as
@@ -83,6 +83,8 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.SetLeaseNames.ports":      NamedPortsLevel,
 	"stellar.ipam.v1.SetLeaseNames.http_probe": NamedPortsLevel,
 	"stellar.ipam.v1.SetLeaseNames.hostname":   LeaseHostnameLevel,
+
+	"stellar.ipam.v1.SetFacts.unreached_from": UnreachedLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

@@ -136,7 +136,7 @@ func TestVersion(t *testing.T) {
 		{"v0.1 (level 3) (level 2)", "v0.1 (level 3)", 2}, // a build cannot pass for another level
 		{VersionOf("v0.3"), "v0.3", Level},
 		{VersionOf(""), "", Level},
-		{VersionOf(long), long[:maxText-len(" (level 2)")], Level},
+		{VersionOf(long), long[:maxText-len(VersionOf(""))], Level},
 	} {
 		if tt.in.String() != tt.build || tt.in.Level() != tt.level || !plainLine(string(tt.in), maxText) {
 			t.Errorf("%q: build %q of level %d", string(tt.in), tt.in, tt.in.Level())

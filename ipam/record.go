@@ -34,6 +34,7 @@ const (
 	tagPlacement     = 25
 	tagLeasePorts    = 26
 	tagLeaseHostname = 27
+	tagUnreached     = 28
 )
 
 func (e *encoder) cluster(c clusterRecord) {

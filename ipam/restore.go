@@ -52,6 +52,7 @@ type loader struct {
 	tag          byte     // of the last record
 	extended     string   // the network of the last extension
 	marked       NodeID   // of the last tagNoIPv6 record
+	unreached    NodeID   // of the last tagUnreached record
 	lastAAAA     leaseKey // of the last tagAAAA record
 	lastPorts    leaseKey // of the last tagLeasePorts record
 	lastHostname leaseKey // of the last tagLeaseHostname record
@@ -144,6 +145,8 @@ func (l *loader) record(tag byte, d *decoder) error {
 		return l.addLeasePorts(d)
 	case tagLeaseHostname:
 		return l.addLeaseHostname(d)
+	case tagUnreached:
+		return l.addUnreached(NodeID(d.text()), LANs(d.text()))
 	}
 	return fmt.Errorf("record of unknown kind %d", tag)
 }
@@ -166,6 +169,17 @@ func (l *loader) markNoIPv6(id NodeID) error {
 		return fmt.Errorf("stray IPv6 record of node %.40q", id)
 	}
 	f.NoIPv6, l.marked = true, id
+	l.s.facts.set(f.Node, f)
+	return nil
+}
+
+// addUnreached sets Facts.UnreachedFrom of a node.
+func (l *loader) addUnreached(id NodeID, lans LANs) error {
+	f, ok := l.s.facts.get(id)
+	if !ok || lans == "" || id <= l.unreached {
+		return fmt.Errorf("stray list of LANs of node %.40q", id)
+	}
+	f.UnreachedFrom, l.unreached = lans, id
 	l.s.facts.set(f.Node, f)
 	return nil
 }

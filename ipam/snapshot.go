@@ -135,6 +135,14 @@ func (t *tables) encode(piece func([]byte) error) error {
 	encodeTable(w, tagPlacement, &t.placements, w.placement)
 	t.encodeLeasePorts(w)
 	t.encodeLeaseHostnames(w)
+	for id, f := range t.facts.all() {
+		if f.UnreachedFrom != "" {
+			w.byte(tagUnreached)
+			w.text(string(id))
+			w.text(string(f.UnreachedFrom))
+			w.flush(frameSize)
+		}
+	}
 	w.flush(1)
 	return w.err
 }

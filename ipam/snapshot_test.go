@@ -34,7 +34,7 @@ func fullState(t fatalizer) *State {
 		AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}},
 		GrowNetwork{Network: "staging", Prefix: mustPrefix("10.98.0.0/16")}, upCmd(1, "shop", ProjectNetwork{Name: "shop-front"}, fixedNetwork()),
 		placeCmd(1, "app,db"), RaiseGeneration{2}, factsCmd(1), Set{SettingRelay, string(nodeID(1))},
-		SetIPv6{new(true), ulaA}, SetFacts{Facts{Node: nodeID(2), NoIPv6: true}},
+		SetIPv6{new(true), ulaA}, SetFacts{Facts{Node: nodeID(2), NoIPv6: true, UnreachedFrom: LANsOf(string(nodeID(1)))}},
 		SetService{f, mustAddr("172.16.0.2"), owner("c0"), Service{"web", 80, true}},
 		SetLeaseNames{f, mustAddr("172.16.0.2"), owner("c0"), LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true, "dns:53/udp,sql:5432", true, "db"}},
 		AddClient{fence(t, s, 1), mustAddr("172.16.0.99"), Client{"laptop", hashOf(9)}},

@@ -22,7 +22,9 @@ func (fw *forwarding) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link, r
 	var want []nlx.PolicyRule
 	fw.state.sourceRoutes, want = fw.planPolicy(h, opened, fw.filters.networks.Load().subnets(false), fw.ports.remotes())
 	want = append(want, portforward.PolicyRules(replies, h.Rules)...)
-	fw.warnPolicy(&fw.state.warned, errors.Join(syncPolicyRules(c, h, want), fw.syncValidMark(h, fw.state.sourceRoutes, replies), fw.syncReplies()))
+	relayRules, relayErr := fw.syncRelay(c, h)
+	want = append(want, relayRules...)
+	fw.warnPolicy(&fw.state.warned, errors.Join(relayErr, syncPolicyRules(c, h, want), fw.syncValidMark(h, fw.state.sourceRoutes, replies), fw.syncReplies()))
 }
 
 // planPolicy returns the source routes and Stellar's routing rules for one address family. subnets lists this node's

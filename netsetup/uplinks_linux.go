@@ -61,6 +61,7 @@ type forwarding struct {
 
 	ports    *portForwards
 	observed atomic.Pointer[hostState] // the host's state at the last sync, or nil before the first
+	relayed  atomic.Pointer[relayed]   // nil before the first SetRelayedSubnets
 	state    forwardingState           // guarded by syncMu
 }
 
@@ -262,5 +263,5 @@ func (fw *forwarding) closeOpened(c *nlx.Conn) error {
 	if err != nil {
 		return fmt.Errorf("switch off forwarding: %w", err)
 	}
-	return errors.Join(fw.ports.cleanup(c, h), fw.syncValidMark(h, nil, nil), syncPolicyRules(c, h, nil))
+	return errors.Join(fw.ports.cleanup(c, h), fw.syncValidMark(h, nil, nil), syncPolicyRules(c, h, nil), syncRelayTable(c, relayed{}))
 }

@@ -11,11 +11,17 @@ import (
 )
 
 // clusterOf makes the state of a cluster of nodes a, b, c, …, each written as the address by which
-// all reach it, its address on its link, that link's name, and "hidden" or "old" (without a
-// tunnel).
+// all reach it, its address on its link, that link's name, and "hidden", "old" (without a
+// tunnel), or "not-from:" with the names of the links from which a dial has failed.
 func clusterOf(t *testing.T, nodes, settings []string) *ipam.State {
 	t.Helper()
 	id := func(i int) ipam.NodeID { return ipam.NodeID(strings.Repeat(string(rune('a'+i)), 32)) }
+	lan := func(name byte) string {
+		if name == 'a' {
+			return ""
+		}
+		return string(id(int(name - 'a')))
+	}
 	s := ipam.New()
 	do := func(c ipam.Command) {
 		data, err := ipam.Envelope{Commands: []ipam.Command{c}}.Encode()
@@ -37,8 +43,11 @@ func clusterOf(t *testing.T, nodes, settings []string) *ipam.State {
 		}
 		facts := ipam.Facts{Node: id(i), Key: [32]byte{byte(i + 1)}, Port: 9640, Hidden: f[len(f)-1] == "hidden"}
 		facts.Link, _ = netip.ParseAddr(f[1])
-		if f[2] != "a" {
-			facts.LAN = string(id(int(f[2][0] - 'a')))
+		facts.LAN = lan(f[2][0])
+		if names, listed := strings.CutPrefix(f[len(f)-1], "not-from:"); listed {
+			for _, name := range []byte(names) {
+				facts.UnreachedFrom += ipam.LANsOf(lan(name))
+			}
 		}
 		do(ipam.SetFacts{Facts: facts})
 	}
@@ -80,6 +89,11 @@ func TestClusters(t *testing.T) {
 		{"two homes with 192.168.1.0/24", m{"192.0.2.1 192.0.2.1 a", "203.0.113.1 192.168.1.2 b hidden", "203.0.113.9 192.168.1.2 c hidden"}, m{"relay=a"}, m{"bc relay 192.0.2.1:9640", "cb relay 192.0.2.1:9640"}},
 		{"two homes, and nobody between them", m{"203.0.113.1 192.168.1.2 a hidden", "203.0.113.9 192.168.1.2 b hidden"}, nil, m{"ab none"}},
 		{"a home with a port that the router passes on", m{"192.0.2.1 192.0.2.1 a", "203.0.113.1 192.168.1.2 b"}, nil, m{"ab tunnel 203.0.113.1:9640 192.168.1.2:9640"}},
+		{"a second machine behind that router", m{"203.0.113.1 192.168.1.2 a", "192.168.1.3 192.168.1.3 a not-from:c", "203.0.113.9 192.168.1.2 c hidden"}, m{"relay=a"}, m{"ab direct 192.168.1.3", "bc relay 192.168.1.2:9640 203.0.113.1:9640", "ca tunnel 203.0.113.1:9640 192.168.1.2:9640"}},
+		{"that second machine is still the relay", m{"203.0.113.1 192.168.1.2 a", "192.168.1.3 192.168.1.3 a not-from:c", "203.0.113.9 192.168.1.2 c hidden"}, m{"relay=b"}, m{"cb tunnel 192.168.1.3:9640"}},
+		{"that second machine and a server", m{"203.0.113.1 192.168.1.2 a", "192.168.1.3 192.168.1.3 a not-from:c", "192.0.2.1 192.0.2.1 c"}, m{"relay=a"}, m{"bc tunnel 192.0.2.1:9640"}},
+		{"two such homes", m{"203.0.113.1 192.168.1.2 a", "192.168.1.3 192.168.1.3 a not-from:c", "203.0.113.9 192.168.2.2 c", "192.168.2.3 192.168.2.3 c not-from:a"}, m{"relay=a"}, m{"db relay 203.0.113.1:9640 192.168.1.2:9640", "bc tunnel 203.0.113.9:9640 192.168.2.2:9640"}},
+		{"two routed subnets and a home", m{"203.0.113.1 10.1.0.1 a", "10.1.0.2 10.1.0.2 a not-from:d", "10.2.0.3 10.2.0.3 c not-from:d", "203.0.113.9 192.168.1.2 d hidden"}, m{"relay=a"}, m{"bc tunnel 10.2.0.3:9640", "dc relay 203.0.113.1:9640 10.1.0.1:9640"}},
 		{"docker0 everywhere", m{"192.0.2.1 172.17.0.1 a", "198.51.100.1 172.17.0.1 b"}, nil, m{"ab tunnel 198.51.100.1:9640 172.17.0.1:9640"}},
 		{"a vSwitch between dedicated servers", m{"192.0.2.1 10.1.0.1 a", "198.51.100.1 10.1.0.2 a"}, nil, m{"ab direct 10.1.0.2", "ba direct 10.1.0.1"}},
 		{"by IPv6 alone", m{"[2001:db8::1] - a", "[2001:db8:1::1] - b"}, nil, m{"ab tunnel [2001:db8:1::1]:9640"}},
@@ -145,6 +159,8 @@ func TestNeedsRelay(t *testing.T) {
 		{"one hidden node", []string{server, b}, always, false},
 		{"one home", []string{server, b, c}, nil, false},
 		{"one home, encrypted", []string{server, b, c}, always, false},
+		{"a private address that a server cannot dial", []string{server, "192.168.1.3 192.168.1.3 b not-from:a"}, nil, false},
+		{"a private address that a home cannot dial", []string{server, b, "10.0.0.3 10.0.0.3 a not-from:b"}, nil, true},
 		{"two homes", []string{server, b, c, "203.0.113.9 192.168.1.2 d hidden"}, nil, true},
 	} {
 		if got := NeedsRelay(clusterOf(t, tt.nodes, tt.settings)); got != tt.want {

@@ -1,6 +1,10 @@
 package routes
 
-import "net/netip"
+import (
+	"net/netip"
+
+	"stellar.io/stellar/ipam"
+)
 
 // Path is how packets get from one node to another.
 type Path string
@@ -13,7 +17,7 @@ const (
 	Router Path = "router"
 	// Tunnel: by WireGuard, from one to the other.
 	Tunnel Path = "tunnel"
-	// Relay: by WireGuard through the cluster's relay, for neither can be called.
+	// Relay: by WireGuard through the cluster's relay, for neither can dial the other.
 	Relay Path = "relay"
 	// NoPath: nothing leads there, for the reason that is given.
 	NoPath Path = "none"
@@ -31,6 +35,10 @@ type Side struct {
 	Tunnels bool
 	// Hidden: the others cannot call the node. It calls them.
 	Hidden bool
+	// UnreachedFrom lists the LANs that cannot dial the node, although it is not hidden.
+	UnreachedFrom ipam.LANs
+	// IsRelay: the node is the cluster's relay.
+	IsRelay bool
 	// Routed: the node names an infrastructure router. Those that do reach each other by
 	// their routers.
 	Routed bool
@@ -39,6 +47,14 @@ type Side struct {
 	// Public: the node's address on its link is public, so strangers may share that link.
 	Public bool
 }
+
+// acceptsFrom reports whether the other node can dial this one.
+func (s Side) acceptsFrom(other Side) bool {
+	return ipam.Facts{LAN: s.LAN, Hidden: s.Hidden, UnreachedFrom: s.UnreachedFrom}.AcceptsFrom(other.LAN)
+}
+
+// neitherDials reports whether neither of two nodes can dial the other.
+func neitherDials(a, b Side) bool { return !a.acceptsFrom(b) && !b.acceptsFrom(a) }
 
 // Policy is what the cluster asks of all paths.
 type Policy struct {
@@ -66,6 +82,8 @@ func Between(a, b Side, p Policy) (Path, string) {
 	if p.Encrypt {
 		whyEncrypted = "all is to be encrypted"
 	}
+	// Without a third node, a failed dial is no reason to stop trying the tunnel.
+	thirdNodeRelays := p.Relay && !a.IsRelay && !b.IsRelay
 	switch {
 	case mayBePlain && a.Routed && b.Routed:
 		return Router, "both name a router"
@@ -78,10 +96,10 @@ func Between(a, b Side, p Policy) (Path, string) {
 		return Direct, WhyNoTunnel
 	case a.LAN == b.LAN:
 		return Tunnel, whyEncrypted
-	case a.Hidden && b.Hidden && !p.Relay:
-		return NoPath, WhyNoRelay
-	case a.Hidden && b.Hidden:
+	case neitherDials(a, b) && thirdNodeRelays:
 		return Relay, "neither can be called"
+	case a.Hidden && b.Hidden:
+		return NoPath, WhyNoRelay
 	case a.Routed && b.Routed:
 		return Tunnel, whyEncrypted
 	}

@@ -3,6 +3,8 @@ package routes
 import (
 	"math/rand/v2"
 	"testing"
+
+	"stellar.io/stellar/ipam"
 )
 
 // TestBetween: the path between two nodes is the same from both ends, whatever is known of
@@ -11,7 +13,11 @@ func TestBetween(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	side := func() Side {
-		return Side{LAN: []string{"", "a", "b"}[r.IntN(3)], Tunnels: r.IntN(4) > 0, Hidden: r.IntN(3) == 0, Routed: r.IntN(2) == 0, Public: r.IntN(2) == 0}
+		lans := []string{"", "a", "b"}
+		return Side{
+			LAN: lans[r.IntN(3)], Tunnels: r.IntN(4) > 0, Hidden: r.IntN(3) == 0, Routed: r.IntN(2) == 0, Public: r.IntN(2) == 0,
+			UnreachedFrom: ipam.LANsOf(lans[r.IntN(4):]...), IsRelay: r.IntN(8) == 0,
+		}
 	}
 	for range 100_000 {
 		a, b, p := side(), side(), Policy{Encrypt: r.IntN(3) == 0, EncryptPublic: r.IntN(2) == 0, Relay: r.IntN(2) == 0}
@@ -26,7 +32,7 @@ func TestBetween(t *testing.T) {
 		case why == "":
 			t.Fatalf("%+v, %+v, %+v: %s for no reason", a, b, p, there)
 		case tunnelled && !(a.Tunnels && b.Tunnels), p.Encrypt && (there == Direct || there == Router), there == Router && !(a.Routed && b.Routed), there == Tunnel && a.Hidden && b.Hidden && a.LAN != b.LAN,
-			there == Relay && a.LAN == b.LAN:
+			there == Relay && (a.LAN == b.LAN || a.IsRelay || b.IsRelay):
 			t.Fatalf("%+v, %+v, %+v: %s", a, b, p, there)
 		}
 	}

@@ -80,8 +80,8 @@ func (policy Policy) TunnelPeers(s *ipam.State, self ipam.NodeID) (peers []tunne
 		other := SideOf(s, m.ID)
 		path, _ := Between(own, other, policy)
 		sameLAN := own.LAN == other.LAN
-		p := tunnel.Peer{Node: m.Name, Key: f.Key, At: endpoints(m, f, sameLAN), Used: path == Tunnel, Behind: own.Hidden && !sameLAN}
-		p.Redials = other.Hidden && !sameLAN
+		p := tunnel.Peer{Node: m.Name, Key: f.Key, At: endpoints(m, f, sameLAN), Used: path == Tunnel, Behind: !own.acceptsFrom(other)}
+		p.Redials = !other.acceptsFrom(own)
 		for sub := range s.SubnetsOf(m.ID) {
 			p.Subnets = append(p.Subnets, sub.Prefix)
 		}
@@ -146,8 +146,8 @@ func SideOf(s *ipam.State, id ipam.NodeID) Side {
 	f, _ := s.Facts(id)
 	router, _ := s.RouterOf(id)
 	return Side{
-		LAN: f.LAN, Tunnels: f.Key != [32]byte{}, Hidden: f.Hidden, Routed: router.IsValid(),
-		NoIPv6: f.NoIPv6, Public: isPublic(s.LinkOf(m)),
+		LAN: f.LAN, Tunnels: f.Key != [32]byte{}, Hidden: f.Hidden, UnreachedFrom: f.UnreachedFrom, Routed: router.IsValid(),
+		NoIPv6: f.NoIPv6, Public: isPublic(s.LinkOf(m)), IsRelay: id != "" && s.Setting(ipam.SettingRelay) == string(id),
 	}
 }
 
@@ -165,19 +165,20 @@ func NeedsRelay(s *ipam.State) bool {
 	policy := Policy{Encrypt: PolicyOf(s).Encrypt || s.IPv6().IsValid(), Relay: true}
 	// An upgraded cluster without a value gets its relay before the leader stores the default.
 	policy.EncryptPublic = s.Setting(ipam.SettingEncrypt) != ipam.EncryptRemote
-	var hidden []Side // distinct
+	var undialled []Side // distinct
 	for m := range s.Nodes() {
 		side := SideOf(s, m.ID)
-		if m.Removed || !side.Hidden {
+		side.IsRelay = false // The present relay may be the node that needs one.
+		if m.Removed || !side.Hidden && side.UnreachedFrom == "" {
 			continue
 		}
-		for _, other := range hidden {
+		for _, other := range undialled {
 			if path, _ := Between(side, other, policy); path == Relay {
 				return true
 			}
 		}
-		if !slices.Contains(hidden, side) {
-			hidden = append(hidden, side)
+		if !slices.Contains(undialled, side) {
+			undialled = append(undialled, side)
 		}
 	}
 	return false

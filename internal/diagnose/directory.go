@@ -141,7 +141,8 @@ func (b *Backend) names(p *parts, onlyHere bool) directory {
 func hostTarget(s *ipam.State, m ipam.Node) netip.Addr {
 	f, _ := s.Facts(m.ID)
 	advertised := hostOf(m.Address)
-	if a := reach.SubnetAddress(s, m.ID); a.IsValid() && f.Key != [32]byte{} && (f.Hidden || advertised != f.Link) {
+	behindNAT := f.Hidden || f.UnreachedFrom != "" || advertised != f.Link
+	if a := reach.SubnetAddress(s, m.ID); a.IsValid() && f.Key != [32]byte{} && behindNAT {
 		return a
 	}
 	return advertised

@@ -36,7 +36,7 @@ func dialAddress(s *ipam.State, self ipam.NodeID, m ipam.Node) netip.AddrPort {
 	switch {
 	case f.LAN == own.LAN && at.Addr().Is4() && hasLinkAddress:
 		return netip.AddrPortFrom(f.Link, at.Port())
-	case f.LAN != own.LAN && f.Hidden:
+	case !f.AcceptsFrom(own.LAN):
 		return netip.AddrPort{}
 	}
 	return at
@@ -70,7 +70,7 @@ func peersOf(s *ipam.State, self ipam.NodeID, w routes.Wants) map[string]check.P
 		}
 		f, _ := s.Facts(m.ID)
 		q := check.Peer{Name: m.Name, Address: dialAddress(s, self, m), Server: m.Role == ipam.RoleServer, TunnelPort: f.Port}
-		q.BehindNAT, q.CannotDial = f.Hidden && f.LAN != own.LAN, own.Hidden && f.LAN != own.LAN
+		q.BehindNAT, q.CannotDial = !f.AcceptsFrom(own.LAN), !own.AcceptsFrom(f.LAN)
 		out[m.Name] = q
 	}
 	for _, r := range w.Peers {

@@ -30,15 +30,22 @@ func (n *Node) advancePaths(p *parts) {
 	}
 	var addrs, clients []netip.Addr
 	var ports []netip.AddrPort
+	var relayed []netip.Prefix
 	probes := &monitor.Update{Partial: !w.Complete || w.Reclaim}
 	p.View(func(s *ipam.State) {
 		addrs, ports, probes.Targets = reach.PeerSubnetAddresses(s, n.id.ID), othersPorts(s, n.id.ID, n.opts.Config), reach.ProbeTargets(s, n.id.ID, w)
+		relayed = relayedSubnets(s, n.id.ID, w.Peers)
 		for _, lease := range s.Clients() {
 			clients = append(clients, lease.Addr)
 		}
 	})
 	if err := p.Net.SetNodeAddresses(context.Background(), addrs, clients, !probes.Partial); err != nil {
 		n.log.Warn("other nodes may not reach named networks through the tunnel, will retry", "err", err)
+	}
+	if w.Complete || len(relayed) > 0 {
+		if err := p.Net.SetRelayedSubnets(context.Background(), w.Tunnel.Index, relayed); err != nil {
+			n.log.Warn("cannot relay packets to the nodes of this LAN, will retry", "err", err)
+		}
 	}
 	if w.Complete {
 		if !hostCanMarkCalls() {
@@ -67,6 +74,22 @@ func plainSubnets(w routes.Wants) (plain []netsetup.PlainSubnet) {
 	}
 	slices.SortFunc(plain, func(a, b netsetup.PlainSubnet) int { return a.Prefix.Compare(b.Prefix) })
 	return plain
+}
+
+// relayedSubnets returns the subnets that self reaches by a plain path, and for which it may have to relay packets.
+func relayedSubnets(s *ipam.State, self ipam.NodeID, peers []routes.Peer) (subnets []netip.Prefix) {
+	if s.Setting(ipam.SettingRelay) != string(self) {
+		return nil
+	}
+	for _, peer := range peers {
+		m, _ := s.NodeByName(peer.Node)
+		f, _ := s.Facts(m.ID)
+		mayNeedRelay := f.Hidden || f.UnreachedFrom != ""
+		if mayNeedRelay && peer.Path.Plain() && !peer.Bare && !peer.Quarantined {
+			subnets = append(subnets, peer.Subnet)
+		}
+	}
+	return subnets
 }
 
 // device is what the containers of a node in mode are behind, "" without a bridge.

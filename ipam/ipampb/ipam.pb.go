@@ -2556,6 +2556,7 @@ type SetFacts struct {
 	Port          uint32                 `protobuf:"varint,5,opt,name=port,proto3" json:"port,omitempty"`
 	Hidden        bool                   `protobuf:"varint,6,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	NoIpv6        bool                   `protobuf:"varint,7,opt,name=no_ipv6,json=noIpv6,proto3" json:"no_ipv6,omitempty"`
+	UnreachedFrom []string               `protobuf:"bytes,8,rep,name=unreached_from,json=unreachedFrom,proto3" json:"unreached_from,omitempty"` // LAN IDs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2637,6 +2638,13 @@ func (x *SetFacts) GetNoIpv6() bool {
 		return x.NoIpv6
 	}
 	return false
+}
+
+func (x *SetFacts) GetUnreachedFrom() []string {
+	if x != nil {
+		return x.UnreachedFrom
+	}
+	return nil
 }
 
 type Set struct {
@@ -5357,7 +5365,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\vsecret_hash\x18\x03 \x01(\fR\n" +
 	"secretHash\x12\x19\n" +
 	"\bkey_hash\x18\x04 \x01(\fR\akeyHash\x12\x10\n" +
-	"\x03now\x18\x05 \x01(\x03R\x03now\"\x9b\x01\n" +
+	"\x03now\x18\x05 \x01(\x03R\x03now\"\xc2\x01\n" +
 	"\bSetFacts\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
 	"\x03lan\x18\x02 \x01(\tR\x03lan\x12\x12\n" +
@@ -5365,7 +5373,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\x12\x12\n" +
 	"\x04port\x18\x05 \x01(\rR\x04port\x12\x16\n" +
 	"\x06hidden\x18\x06 \x01(\bR\x06hidden\x12\x17\n" +
-	"\ano_ipv6\x18\a \x01(\bR\x06noIpv6\"-\n" +
+	"\ano_ipv6\x18\a \x01(\bR\x06noIpv6\x12%\n" +
+	"\x0eunreached_from\x18\b \x03(\tR\runreachedFrom\"-\n" +
 	"\x03Set\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"7\n" +

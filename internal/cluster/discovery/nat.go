@@ -143,17 +143,18 @@ func (d *Discovery) publishAddress(ctx context.Context) (done bool) {
 // members than this, the node connects only to the servers.
 const maxOfferTargets = 64
 
-// offerConnections lets other members send requests to this node if it is behind a NAT. Such a node cannot be dialled,
-// so it opens idle connections in advance and offers them for the members to use. See peer.Port.Offer.
+// offerConnections lets other members send requests to this node if they cannot dial it. The node opens idle
+// connections in advance and offers them for the members to use. See peer.Port.Offer.
 func (d *Discovery) offerConnections(ctx context.Context) error {
-	if !d.member.Hidden() {
-		return nil
+	targets := d.unreachedMembers
+	if d.member.Hidden() {
+		targets = d.offerTargets
 	}
 	var offering sync.WaitGroup
 	defer offering.Wait()
 	stops := map[ipam.NodeID]context.CancelFunc{}
 	for {
-		want := d.offerTargets()
+		want := targets()
 		for id := range want {
 			if stops[id] == nil {
 				one, stop := context.WithCancel(ctx)
@@ -173,7 +174,24 @@ func (d *Discovery) offerConnections(ctx context.Context) error {
 	}
 }
 
-// offerTargets returns the members that offerConnections should stay connected to. These are all dialable members, or
+// unreachedMembers returns those of offerTargets that are in a LAN from which this node cannot be dialled.
+func (d *Discovery) unreachedMembers() map[ipam.NodeID]bool {
+	var own ipam.Facts
+	d.member.Store.View(func(s *ipam.State) { own, _ = s.Facts(d.id.ID) })
+	if own.UnreachedFrom == "" {
+		return nil
+	}
+	out := d.offerTargets()
+	d.member.Store.View(func(s *ipam.State) {
+		maps.DeleteFunc(out, func(id ipam.NodeID, _ bool) bool {
+			theirs, _ := s.Facts(id)
+			return own.AcceptsFrom(theirs.LAN)
+		})
+	})
+	return out
+}
+
+// offerTargets returns the members that a hidden node stays connected to. These are all dialable members, or
 // only the servers if the count exceeds maxOfferTargets.
 func (d *Discovery) offerTargets() map[ipam.NodeID]bool {
 	out := map[ipam.NodeID]bool{}

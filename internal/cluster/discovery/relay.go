@@ -18,66 +18,84 @@ const (
 )
 
 // keepRelay chooses the member that relays traffic between nodes behind NATs. It runs on every node, but does nothing
-// unless this node is the leader. A relay is replaced only when it stops working, because each change interrupts
-// traffic.
+// unless this node is the leader. A relay is replaced only when it stops working, or when some LAN cannot dial it,
+// because each change interrupts traffic.
 func (d *Discovery) keepRelay(ctx context.Context) error {
 	misses := 0
 	for chans.Wait(ctx, chans.NextTick(relayInterval)) {
 		if !d.member.Leads() {
 			continue
 		}
-		relay, able, hidden := d.relays()
-		if len(able) == 0 {
+		c := d.relayChoice()
+		if len(c.open)+len(c.limited) == 0 {
 			continue
 		}
-		usable := d.member.UsableRelays(ctx, hidden)
-		if relay.ID != "" {
-			if slices.ContainsFunc(able, func(m ipam.Node) bool { return m.ID == relay.ID }) && usable(relay) {
-				misses = 0
-				continue
-			}
-			misses++
-			if misses < relayMisses {
-				continue
-			}
+		best, found := c.best(d.member.UsableRelays(ctx, c.hidden))
+		if found && best.ID == c.current.ID {
+			misses = 0
+			continue
+		}
+		misses++
+		if c.current.ID != "" && misses < relayMisses {
+			continue
 		}
 		misses = 0
-		for _, m := range able {
-			if m.ID == relay.ID || !usable(m) {
-				continue
-			}
-			if err := d.member.Ensure(ctx, ipam.Set{Key: ipam.SettingRelay, Value: string(m.ID)}); err != nil {
-				d.log.Debug("no relay yet", "err", err)
-				break
-			}
-			d.log.Info("nodes behind NATs now reach each other through a relay", "relay", m.Name, "before", relay.Name)
-			break
+		if !found {
+			continue
 		}
+		if err := d.member.Ensure(ctx, ipam.Set{Key: ipam.SettingRelay, Value: string(best.ID)}); err != nil {
+			d.log.Debug("no relay yet", "err", err)
+			continue
+		}
+		d.log.Info("nodes behind NATs now reach each other through a relay", "relay", best.Name, "before", c.current.Name)
 	}
 	return nil
 }
 
-// relays returns the current relay and two lists of nodes. The able list holds the possible relays, starting with this
-// node if it qualifies. The hidden list holds the nodes behind NATs. Both lists are empty if fewer than two nodes need
-// a relay.
-func (d *Discovery) relays() (relay ipam.Node, able, hidden []ipam.Node) {
+// relayChoice holds the nodes that have a tunnel, grouped by who can dial them. Within a group, the current relay comes
+// first, and then this node.
+type relayChoice struct {
+	current ipam.Node
+	open    []ipam.Node // No dial to these nodes has failed.
+	limited []ipam.Node // Some LANs cannot dial these nodes.
+	hidden  []ipam.Node // No other LAN can dial these nodes.
+}
+
+// best returns the first usable node that can be dialled.
+func (c relayChoice) best(usable func(ipam.Node) bool) (relay ipam.Node, found bool) {
+	for _, m := range slices.Concat(c.open, c.limited) {
+		if usable(m) {
+			return m, true
+		}
+	}
+	return ipam.Node{}, false
+}
+
+// relayChoice returns the possible relays. The groups are empty if no pair of nodes needs a relay.
+func (d *Discovery) relayChoice() (c relayChoice) {
 	d.member.Store.View(func(s *ipam.State) {
-		relay, _ = s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
+		c.current, _ = s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
 		if !routes.NeedsRelay(s) {
 			return
 		}
-		for m := range s.Nodes() {
+		nodes := slices.Collect(s.Nodes())
+		for _, first := range []ipam.NodeID{d.id.ID, c.current.ID} {
+			if i := slices.IndexFunc(nodes, func(m ipam.Node) bool { return m.ID == first }); i > 0 {
+				nodes = slices.Concat(nodes[i:i+1], nodes[:i], nodes[i+1:])
+			}
+		}
+		for _, m := range nodes {
 			f, ok := s.Facts(m.ID)
 			switch {
 			case !ok || m.Removed || f.Key == [32]byte{}:
 			case f.Hidden:
-				hidden = append(hidden, m)
-			case m.ID == d.id.ID:
-				able = append([]ipam.Node{m}, able...)
+				c.hidden = append(c.hidden, m)
+			case f.UnreachedFrom != "":
+				c.limited = append(c.limited, m)
 			default:
-				able = append(able, m)
+				c.open = append(c.open, m)
 			}
 		}
 	})
-	return relay, able, hidden
+	return c
 }

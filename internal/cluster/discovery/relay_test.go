@@ -41,3 +41,15 @@ func TestRelayIsChosenBeforeTheNodeIsUp(t *testing.T) {
 		})
 	})
 }
+
+// TestBestRelay: a node that some LAN cannot dial is the relay only if no other node is usable.
+func TestBestRelay(t *testing.T) {
+	t.Parallel()
+	c := relayChoice{open: []ipam.Node{{Name: "open"}}, limited: []ipam.Node{{Name: "limited"}}, hidden: []ipam.Node{{Name: "hidden"}}}
+	for usable, want := range map[string]string{"open limited hidden": "open", "limited hidden": "limited", "hidden": ""} {
+		got, found := c.best(func(m ipam.Node) bool { return strings.Contains(usable, m.Name) })
+		if got.Name != want || found != (want != "") {
+			t.Errorf("with %s usable, the relay is %q, want %q", usable, got.Name, want)
+		}
+	}
+}

@@ -118,6 +118,21 @@ func (n *Member) AskLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce 
 	return n.Client(m.ID, address).ProveLink(ctx, nonce)
 }
 
+// dialBackTimeout bounds AskDialBack, which may be relayed by a server and includes two TLS handshakes.
+const dialBackTimeout = 8 * time.Second
+
+// AskDialBack asks member m to dial this node, and reports whether m has reached it. An error means that the result is
+// unknown.
+func (n *Member) AskDialBack(ctx context.Context, m ipam.Node) (reached bool, err error) {
+	if n.Port == nil {
+		return false, api.Errorf(api.CodeUnreachable, "this node has no node-to-node port")
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialBackTimeout)
+	defer cancel()
+	at, err := n.Client(m.ID, m.Address).FindMe(ctx, n.Advertised().String())
+	return at != "", err
+}
+
 func (n *Member) addressOnLink(m ipam.Node, at netip.Addr) (string, error) {
 	known, err := netip.ParseAddrPort(m.Address)
 	if err != nil || n.Port == nil {

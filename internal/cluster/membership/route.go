@@ -28,12 +28,12 @@ func (n *Member) route(id ipam.NodeID) (r peer.Route) {
 		theirs, _ := s.Facts(id)
 		own, _ := s.Facts(n.id.ID)
 		r.Listed = listedAddresses(m, theirs, own)
-		r.Hidden = theirs.Hidden && theirs.LAN != own.LAN
+		r.Hidden = !theirs.AcceptsFrom(own.LAN)
 		// If the target has only a private address on another LAN, this node probably needs a relay to reach it. The
 		// Hidden flag can miss this case, because a server on the target's own LAN can dial the target.
 		onOtherPrivateLAN := theirs.LAN != own.LAN && !HasPublic(m)
 		outside := onOtherPrivateLAN && (own.Hidden || HasPublic(self))
-		relayed = theirs.Hidden || outside
+		relayed = theirs.Hidden || r.Hidden || outside
 	})
 	if relayed {
 		r.Relays = slices.DeleteFunc(n.Servers(), func(server ipam.NodeID) bool { return server == id })

@@ -66,13 +66,14 @@ func maxPublishInterval(err error) time.Duration {
 func (w *Ways) publish(ctx context.Context, k *lanKeeper) (changed bool, err error) {
 	var was ipam.Facts
 	var v lanView
+	var unreached ipam.LANs
 	noIPv6 := false
 	w.cluster.View(func(s *ipam.State) {
 		was, _ = s.Facts(w.cfg.Self)
 		v = lanViewOf(s, w.cfg.Self)
-		noIPv6 = w.ipv6().noIPv6(s)
+		noIPv6, unreached = w.ipv6().noIPv6(s), w.unreachedFrom(s)
 	})
-	now := ipam.Facts{Node: w.cfg.Self, Key: w.device.Public(), Port: w.cfg.Tunnel.Port, Link: w.cfg.Link, Hidden: w.cfg.Hidden, LAN: was.LAN, NoIPv6: noIPv6}
+	now := ipam.Facts{Node: w.cfg.Self, Key: w.device.Public(), Port: w.cfg.Tunnel.Port, Link: w.cfg.Link, Hidden: w.cfg.Hidden, LAN: was.LAN, NoIPv6: noIPv6, UnreachedFrom: unreached}
 	// Link proofs can take seconds, so publish a changed key, port or NAT status without waiting for them.
 	if !v.published || was.Link != now.Link || now == was {
 		now.LAN = k.step(ctx, v)

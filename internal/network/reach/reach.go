@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -39,6 +40,8 @@ type Cluster interface {
 	// ProveLink has m do its part of a proof; see peerapi.Client. The call tries the address at,
 	// and any other route to m.
 	ProveLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (heard int, err error)
+	// AskDialBack asks m to dial this node, and reports whether m has reached it. An error means that the result is unknown.
+	AskDialBack(ctx context.Context, m ipam.Node) (reached bool, err error)
 	// RoutesTo asks the member id, at an address, for its routes to the node with the given name.
 	RoutesTo(ctx context.Context, id ipam.NodeID, at netip.AddrPort, name string) ([]api.Route, error)
 }
@@ -86,6 +89,8 @@ type Ways struct {
 	answered   chan answered // from Answer to keepPublished
 	tunnelWake chan struct{} // capacity 1: a tunnel begins or ceases to answer
 	republish  chan struct{} // capacity 1: see Republish
+
+	unreached atomic.Pointer[ipam.LANs] // the result of keepDialBacks; nil before its first round
 
 	deadline              *time.Timer   // fires when Advance may have another result
 	saveWake, confirmWake chan struct{} // capacity 1
@@ -186,6 +191,7 @@ func (w *Ways) Run(ctx context.Context, moved func()) error {
 	if w.device != nil {
 		g.Go(func() error { return w.device.Run(ctx, func() { moved(); chans.Notify(w.tunnelWake) }) })
 		g.Go(func() error { return w.keepPublished(ctx) })
+		g.Go(func() error { return w.keepDialBacks(ctx) })
 		g.Go(func() error { return w.measure(ctx, moved) })
 	}
 	return g.Wait()

@@ -33,9 +33,10 @@ func ProbeTargets(s *ipam.State, self ipam.NodeID, w routes.Wants) []monitor.Tar
 		switch p.Path {
 		case routes.Tunnel, routes.Relay:
 			t.Addr, t.Source = netip.AddrPortFrom(HostAddress(sub), monitor.ProbePort), w.Tunnel.Source
+			theirs, _ := s.Facts(m.ID)
 			if p.Path == routes.Relay {
 				t.Relay = relay
-			} else if own.Hidden {
+			} else if own.Hidden || !own.AcceptsFrom(theirs.LAN) {
 				t.Interval = monitor.TunnelInterval
 			}
 		case routes.Direct, routes.Router:
