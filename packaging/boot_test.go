@@ -17,7 +17,7 @@ import (
 )
 
 // bootUnits makes a bed boot like a server with Docker. The unit dhcp.service ends when the test creates /run/leased.
-// The unit docker.service has the dependencies of Docker's own unit, and records the agent's listeners at its start.
+// The unit docker.service has the dependencies of Docker's own unit, and records the agent's listeners and the routing rules at its start.
 const bootUnits = `cd /etc/systemd/system
 cat >dhcp.service <<'END'
 [Unit]
@@ -34,7 +34,8 @@ After=network-online.target containerd.service
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=/bin/sh -c 'ss -Hltn >/run/listeners-seen-by-docker'
+ExecStart=/bin/sh -c 'ss -Hltn >/run/listeners-seen-by-docker; ip rule >/run/rules-seen-by-docker'
+ExecStop=/bin/sleep 1
 END
 mkdir -p bed.target.wants network-online.target.wants
 ln -s ../dhcp.service network-online.target.wants/
@@ -109,25 +110,67 @@ func TestBootWithSlowNetwork(t *testing.T) {
 	if now := worker.run("systemctl", "show", "-P", "MainPID", "containerd"); now != containerd {
 		t.Errorf("containerd was process %s, and is %s", containerd, now)
 	}
-	if stoppedEarlier := worker.run("systemctl", "show", "-P", "Before", "stellar"); !strings.Contains(stoppedEarlier, "containerd.service") {
-		t.Errorf("at shutdown, only these units stop before the agent: %s", stoppedEarlier)
+	worker.run("systemctl", "stop", "stellar", "stellar-online", "containerd", "docker")
+	agentStop := worker.stopTime("stellar")
+	for _, engine := range []string{"containerd", "docker"} {
+		if worker.stopTime(engine) > agentStop {
+			t.Errorf("the agent has stopped before %s", engine)
+		}
 	}
+}
 
-	const override = "mkdir -p /etc/systemd/system/stellar.service.d; printf '[Service]\\nExecStart=\\nExecStart=%s\\n' >/etc/systemd/system/stellar.service.d/broken.conf"
-	for _, broken := range []struct{ how, script string }{
-		{"fails", "echo nonsense >>/etc/stellar/config.toml"},
-		{"hangs", fmt.Sprintf(override, "/bin/sleep infinity")},
-		{"is masked", "systemctl mask stellar"},
-		{"is removed", "systemctl unmask stellar; dpkg --remove stellar"},
+// savedExit is the record of a machine whose Docker network on the bridge br-mail has an exit.
+const savedExit = `{"locks": {"Active": true, "Blocked": {"Bridges": ["br-mail"]}, "Tunnel": "stellar-wg"}}`
+
+// TestBootWithBrokenAgent boots a machine once for each way in which its agent can be broken. Docker must start within
+// a minute each time.
+func TestBootWithBrokenAgent(t *testing.T) {
+	need.Root(t)
+	need.Programs(t, "busybox", "ss")
+	s := installServer(t, testx.NewLAN(t, 0).Outside, 1, "")
+	s.run("stellar", "cluster", "init")
+	s.runLookup("proxy", "proxy", "containerd.io/restart.status=running")
+	s.await("proxy")
+	s.run("systemctl", "stop", "stellar")
+	s.run("sh", "-ec", `echo "$0" >/var/lib/stellar/exits.json`, savedExit)
+	// On a real disk, containerd takes longer to start than systemd pauses between two attempts of the agent.
+	s.run("sh", "-ec", dropIn("containerd", "ExecStartPre=/bin/sleep 2"))
+
+	// Each case begins with an intact installation. A broken configuration, for example, also ends `stellar wait ready`
+	// at once, and so would hide a delay of the later cases.
+	const repair = `rm -rf /etc/systemd/system/stellar.service.d; : >/etc/stellar/config.toml; systemctl unmask stellar`
+	hang := dropIn("stellar", "ExecStart=", "ExecStart=/bin/sleep infinity")
+	// While systemd waits for this command, the unit's job lasts as it does for an agent that a dead disk keeps from exiting.
+	neverEnd := dropIn("stellar", "ExecStart=", "ExecStart=/bin/sleep infinity", "ExecStopPost=/bin/sleep infinity", "TimeoutStopSec=infinity")
+	for _, broken := range []struct {
+		how, script string
+		keepsExit   bool
+	}{
+		{"fails", "echo nonsense >/etc/stellar/config.toml", true},
+		{"hangs", hang, true},
+		{"cannot be killed", neverEnd, true},
+		{"hangs on a machine without a cluster", hang + "; rm /var/lib/stellar/tls/node.crt", true},
+		{"is masked", "systemctl mask stellar", false},
+		{"is removed", "dpkg --remove stellar", false},
 	} {
 		t.Log("containerd and Docker start although the agent", broken.how)
-		worker.run("sh", "-ec", broken.script)
-		worker.cutPower()
-		worker.boot()
-		worker.lease()
-		worker.says("finished", inContainer("proxy", "cat", "/dev/shm/first")...)
-		worker.awaitActive("docker")
+		s.run("sh", "-ec", repair+"; "+broken.script)
+		s.cutPower()
+		s.powerOn()
+		s.lease()
+		s.awaitActive("docker") // This one wait, of a minute, includes the wait for containerd.
+		s.awaitActive("containerd")
+		s.says("finished", inContainer("proxy", "cat", "/dev/shm/first")...)
+		if rules := s.run("cat", "/run/rules-seen-by-docker"); broken.keepsExit && !strings.Contains(rules, "iif br-mail") {
+			t.Errorf("the agent %s, and Docker has started without the exit's rules:\n%s", broken.how, rules)
+		}
 	}
+}
+
+// dropIn returns a script that adds settings to a service.
+func dropIn(service string, settings ...string) string {
+	dir := "/etc/systemd/system/" + service + ".service.d"
+	return fmt.Sprintf("mkdir -p %s; echo '[Service]\n%s' >%[1]s/test.conf", dir, strings.Join(settings, "\n"))
 }
 
 // installServer installs the package on a new machine of the LAN.
@@ -183,9 +226,15 @@ func (s *server) cutPower() {
 // boot starts the machine from its disk, without a network, and waits for containerd.
 func (s *server) boot() {
 	s.t.Helper()
+	s.powerOn()
+	s.awaitActive("containerd")
+}
+
+// powerOn is like boot, but returns as soon as systemd runs.
+func (s *server) powerOn() {
+	s.t.Helper()
 	s.boots++
 	s.bed = startBed(s.t, "systemd", "BED_DISK="+s.disk)
-	s.awaitActive("containerd")
 }
 
 func (s *server) awaitActive(unit string) {
@@ -194,6 +243,16 @@ func (s *server) awaitActive(unit string) {
 		_, err := s.try("systemctl", "is-active", unit)
 		return err
 	})
+}
+
+// stopTime returns when a unit has stopped, in microseconds since the boot.
+func (s *server) stopTime(unit string) int64 {
+	s.t.Helper()
+	at, err := strconv.ParseInt(strings.TrimSpace(s.run("systemctl", "show", "-P", "InactiveEnterTimestampMonotonic", unit)), 10, 64)
+	if err != nil || at == 0 {
+		s.t.Fatalf("%s has not stopped: %v", unit, err)
+	}
+	return at
 }
 
 // runLookup starts a container with the program firstLookup.

@@ -27,6 +27,24 @@ func TestAgentUnitCanRunDNS(t *testing.T) {
 	}
 }
 
+// TestDockerWaitsOnlyOnce guards the settings that keep Docker from waiting for each restart of a broken agent.
+// TestBootWithBrokenAgent shows their effect.
+func TestDockerWaitsOnlyOnce(t *testing.T) {
+	t.Parallel()
+	const agent, online = "systemd/stellar.service", "systemd/stellar-online.service"
+	for _, tt := range []struct{ unit, key, want string }{
+		{agent, "Before", "containerd.service"},
+		{online, "Before", "docker.service"},
+		{online, "After", "network-online.target stellar.service"},
+		{online, "RemainAfterExit", "yes"},
+		{online, "ConditionPathExists", ""},
+	} {
+		if got := strings.Join(setting(t, tt.unit, tt.key), " "); got != tt.want {
+			t.Errorf("%s has %s=%s, want %q", tt.unit, tt.key, got, tt.want)
+		}
+	}
+}
+
 // setting returns the words of all lines of a unit that set key, sorted.
 func setting(t *testing.T, unit, key string) (words []string) {
 	t.Helper()

@@ -139,6 +139,7 @@ func (a *app) agentCommand() *cobra.Command {
 	addAllowFromFlag(cmd, &c.allowFrom, "with --init: "+allowFromUsage+" (default none)")
 	cmd.Flags().BoolVar(&c.router, "router", false, "run as a router between nodes, without containers")
 	cmd.AddCommand(a.agentCleanupCommand(), a.agentConfigCommand(), a.agentLogLevelCommand(), a.agentResetCommand(), a.agentSameMachineCommand())
+	cmd.AddCommand(a.agentRestoreExitsCommand())
 	return a.attach(cmd, noTimeout, c.runRecordingEnd)
 }
 

@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"runtime/debug"
 	"syscall"
+
+	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -53,7 +56,15 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 	}
 }
 
-// restoreExits locks the networks with an exit after the agent has failed. If the configuration is the cause, the data
+// agentRestoreExitsCommand is for the service manager, which runs it before each start of the agent.
+func (a *app) agentRestoreExitsCommand() *cobra.Command {
+	c := &agentCmd{app: a}
+	cmd := &cobra.Command{Use: "restore-exits", Short: "Restore the saved rules of the networks with an exit", Args: cobra.NoArgs, Hidden: true}
+	c.add(cmd, "data-dir")
+	return a.attach(cmd, noTimeout, func(context.Context, []string, io.Writer, io.Writer) error { return c.restoreExits() })
+}
+
+// restoreExits locks the networks with an exit without a running agent. If the configuration is invalid, the data
 // directory comes from the flag, or is the default directory.
 func (c *agentCmd) restoreExits() error {
 	dataDir := cmp.Or(*c.set["data-dir"], config.DefaultConfig().DataDir)
