@@ -57,7 +57,11 @@ func (a *app) agentResetCommand() *cobra.Command {
 		if a.output != formatTable && a.output != formatWide {
 			return nil
 		}
-		_, err := fmt.Fprintln(stdout, "reset; next: stellar cluster init, stellar cluster join or stellar cluster restore")
+		next := "stellar cluster init, stellar cluster join or stellar cluster restore"
+		if cfg, err := flags.resolve(a); err == nil && len(cfg.Cluster.Join) > 0 {
+			next = "stellar cluster join, which joins the machines in cluster.join, or stellar cluster restore"
+		}
+		_, err := fmt.Fprintln(stdout, "reset; next: "+next)
 		return err
 	})
 }

@@ -175,6 +175,8 @@ func (n *Node) ready() (*parts, error) {
 		return nil, starting("creating the cluster")
 	case n.local.JoinsByItself():
 		return nil, api.Errorf(api.CodeNotInitialized, "this node is not in a cluster yet: %s", n.currentPhase()).WithHint("the agent keeps trying: `stellar wait ready`")
+	case len(n.opts.Config.Cluster.Join) > 0:
+		return nil, api.Errorf(api.CodeNotInitialized, "this machine has left its cluster, so it joins none by itself").WithHint(n.RejoinHint())
 	}
 	return nil, api.Errorf(api.CodeNotInitialized, "this node is not in a cluster yet").
 		WithHint("create one: `stellar cluster init`; or join one: `stellar cluster join --ssh USER@SERVER`")

@@ -23,6 +23,9 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 		spec := n.local.Joiner.Unattended()
 		spec.AllowFrom = n.opts.Config.InitAllowFrom
 		return n.local.Init(ctx, spec)
+	} else if len(n.opts.Config.Cluster.Join) > 0 {
+		n.setPhase("this machine has left its cluster; " + n.RejoinHint())
+		n.log.Info("this machine has left its cluster: waiting for `stellar cluster join`")
 	} else {
 		n.setPhase("waiting for `stellar cluster init` or `stellar cluster join`")
 		n.log.Info("no cluster yet: waiting for `stellar cluster init` or `stellar cluster join`")

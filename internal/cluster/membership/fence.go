@@ -18,9 +18,6 @@ var (
 	errDrained    = errors.New("node is draining")
 )
 
-// RejoinHint is for a node that has left its cluster or was removed.
-const RejoinHint = "to use this machine again: `stellar cluster join HOST:PORT --token-file FILE`, or `stellar cluster init`"
-
 // silence is how long a leader may be silent before this node counts as leaderless.
 const silence = 3 * time.Second
 
@@ -167,10 +164,18 @@ func (n *Self) recordFence(err error, since Incarnation) bool {
 	return true
 }
 
+// RejoinHint is for a node that has left its cluster or was removed.
+func (n *Self) RejoinHint() string {
+	if len(n.opts.Config.Cluster.Join) > 0 {
+		return "to join the machines in cluster.join again: `stellar cluster join`"
+	}
+	return "to use this machine again: `stellar cluster join HOST:PORT --token-file FILE`, or `stellar cluster init`"
+}
+
 // fenceHint tells the operator how a fenced node becomes a member again. outlook continues the problem's message.
 func (n *Self) fenceHint(err error) (outlook, fix string) {
 	if !errors.Is(err, ErrLeftBehind) {
-		return "", RejoinHint
+		return "", n.RejoinHint()
 	}
 	n.fence.mu.Lock()
 	defer n.fence.mu.Unlock()

@@ -104,7 +104,7 @@ func (n *Member) applied(_ uint64, deltas []ipam.Delta) {
 // Propose commits the commands so that they take effect once, even if the leader changes meanwhile.
 func (n *Member) Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error {
 	if err := n.Removed(); err != nil {
-		return api.Errorf(api.CodeConflict, "%w", err).WithHint(RejoinHint)
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint(n.RejoinHint())
 	}
 	results, err := n.submit(ctx, append([]ipam.Command{c}, more...))
 	if err != nil {
