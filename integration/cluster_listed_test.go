@@ -88,6 +88,7 @@ func TestClusterFormsFromConfiguration(t *testing.T) {
 	worker.awaitStatus("waiting for a cluster: 192.168.1.11:9640 does not answer, 192.168.1.12:9640 is in no cluster yet")
 	worker.refuses(124, "192.168.1.11:9640 does not answer", "wait", "ready", "--timeout", "1s")
 	worker.wantLoggedOnce("does not exist")
+	all[1].namesOwnFirewall()
 
 	lastStart := time.Now()
 	founder.startAgent()
@@ -118,6 +119,19 @@ func TestClusterFormsFromConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	j.promotesListedWorker(founder, all[3])
+}
+
+// namesOwnFirewall closes the port of a listed machine that waits for its cluster, and opens it as `stellar check` says.
+func (m *machine) namesOwnFirewall() {
+	m.awaitStatus("does not answer")
+	wantOnly(m.t, m.checkReport(), cause.NoCluster, m.name)
+	m.host.Run(m.t, "nft", "table inet closed { chain input { type filter hook input priority 0; tcp dport 9640 drop; }; }")
+	found := m.checkReport().Items
+	if len(found) != 2 || found[0].Code != cause.PortFiltered || found[1].Code != cause.NoCluster {
+		m.t.Fatalf("want the firewall first, and then the missing cluster, got %+v", found)
+	}
+	m.host.Run(m.t, "sh", "-ec", strings.ReplaceAll(found[0].Mend, "sudo ", ""))
+	wantOnly(m.t, m.checkReport(), cause.NoCluster, m.name)
 }
 
 // takesOwnPlace checks that a reinstalled machine comes back by itself, with its role and its subnet.
@@ -166,9 +180,12 @@ func (n *node) awaitNoListFinding() {
 // staysOutAfterReset checks that a machine which has left joins again only by a command.
 func (j *journey) staysOutAfterReset(m *machine) {
 	m.cli("cluster", "leave", "--force", "--yes")
+	const rejoin = "to join the machines in cluster.join again"
+	m.awaitStatus(rejoin)
 	j.follows(m, "stellar agent reset")
 	m.systemctl("restart")
-	m.awaitStatus("waiting for `stellar cluster init` or `stellar cluster join`")
+	m.awaitStatus("has left its cluster", rejoin)
+	m.refuses(5, rejoin, "check")
 	j.follows(m, "stellar cluster join")
 	m.awaitReady()
 	m.wantRole(api.RoleNode)

@@ -59,7 +59,8 @@ func (a *app) checkCommand() *cobra.Command {
 			"reaches the other nodes' temporary addresses by ping and TCP. A probe that cannot be sent is a\n" +
 			"problem, too. It contacts nothing else but the host's resolvers.\n\n" +
 			"Prints each problem with its evidence and a fix, root causes first. Waits up to 6 seconds\n" +
-			"for a change in progress. Leaves nothing behind. Exit code 5 if there is a problem.\n\n" +
+			"for a change in progress. Leaves nothing behind. Exit code 5 if there is a problem, and\n" +
+			"also while this machine is in no cluster.\n\n" +
 			"It reads compose files only on the machine where you type it, also with --all-nodes. -o wide\n" +
 			"lists everything that was not checked.\n\n" +
 			"If the agent is down, the command runs the checks itself, without probes. In that case run it\n" +

@@ -7,6 +7,7 @@ package diagnose
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"sync"
 
 	"stellar.io/stellar/api"
@@ -25,6 +26,8 @@ type Node interface {
 	Status(ctx context.Context) (api.StatusReport, error)
 	// HasCluster reports whether the data directory has a cluster.
 	HasCluster() bool
+	// LocalAddress is this host's address and port for the other nodes, also before the node has a cluster.
+	LocalAddress() netip.AddrPort
 	// EndpointsElsewhere returns the endpoints of the nodes that answer.
 	EndpointsElsewhere(ctx context.Context) ([]api.Endpoint, []api.SilentNode, error)
 	// PortForwards is that of server.Ports.

@@ -125,7 +125,8 @@ func (b *Backend) checkSettled(ctx context.Context) (api.CheckReport, error) {
 		_, notYet := b.parts()
 		r, err := b.checkOwnHost(ctx)
 		refusedByKernel := slices.ContainsFunc(r.Items, func(f api.CheckFinding) bool { return f.Code == cause.Kernel && f.Severity == api.SeverityError })
-		starting := notYet != nil && b.node.HasCluster() && !refusedByKernel
+		expectsCluster := b.node.HasCluster() || b.cfg.Init
+		starting := notYet != nil && expectsCluster && !refusedByKernel
 		if err != nil || !starting && !check.MaySettle(r.Items) || time.Now().After(deadline) || !chans.Sleep(ctx, settleInterval) {
 			return r, err
 		}
@@ -152,7 +153,10 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 		g.Status = slices.DeleteFunc(status.Checks, func(c api.Check) bool {
 			return c.State != api.Err || !cause.KindOf(c.Name).Is(cause.BeforeStart)
 		})
-		g.Unsent = []check.Unsent{{Reason: notYet.Error(), Excused: !b.node.HasCluster()}}
+		g.Unsent = []check.Unsent{{Reason: notYet.Error()}}
+		if !b.node.HasCluster() {
+			addWaiting(ctx, b.cfg, b.node.LocalAddress(), b.waitReason(notYet), &g)
+		}
 		f, err := collect(ctx, b.cfg, g)
 		return report(f), err
 	}
@@ -175,10 +179,6 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	f.Unsent, f.FormerNodes = probes.unsent, b.formerNodes(ctx, p)
 	r := report(f)
 	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p), check.OverrideNotes(f.Overrides))
-	if closed, ok := f.ClosedToNewNodes(); ok && len(f.Peers) == 0 { // a single machine needs no open port
-		fix := cause.Fix{Text: closed.Mend, Caveat: cause.Caveat(closed.Caveat)}
-		r.Advice = append(r.Advice, closed.Message+"; before a node joins: "+fix.String())
-	}
 	return r, err
 }
 
@@ -205,7 +205,7 @@ func report(f check.Facts) api.CheckReport {
 		f.Doubts = append(f.Doubts, u.String())
 	}
 	findings := check.Judge(f)
-	advice := append(f.KernelAdvice(), f.DiscoveryAdvice()...)
+	advice := slices.Concat(f.KernelAdvice(), f.DiscoveryAdvice(), f.PortAdvice())
 	return api.CheckReport{Node: f.Node, Time: time.Now(), Items: findings, Nodes: []api.CheckedNode{{Node: f.Node}}, Notes: f.Doubts, Advice: advice}
 }
 

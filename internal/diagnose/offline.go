@@ -36,17 +36,19 @@ func CheckOffline(ctx context.Context, cfg config.Config, why error) (api.CheckR
 	if err != nil {
 		return api.CheckReport{}, err
 	}
-	unsent := check.Unsent{Reason: "they need the agent", Excused: true} // a member gets the finding agent-down
 	if g.Node == "" {
 		g.Node, _ = os.Hostname()
 	}
+	var storeErr error
 	if id := self.Identity(); id.ID != "" {
 		g.Node = id.Name
-		if err := remembered(ctx, cfg, self, &g); err != nil {
-			g.Doubts, unsent.Excused = append(g.Doubts, "store: "+err.Error()), false
-		}
+		storeErr = remembered(ctx, cfg, self, &g)
 	}
-	g.Unsent = []check.Unsent{unsent}
+	if storeErr != nil {
+		g.Doubts = append(g.Doubts, "store: "+storeErr.Error())
+	}
+	// Unless the store is unreadable, another finding says that the agent is down.
+	g.Unsent = []check.Unsent{{Reason: "they need the agent", Excused: storeErr == nil}}
 	switch pid, running := agentProcess(cfg.DataDir); {
 	case running:
 		g.AgentDown = fmt.Sprintf("its process %s is running but does not respond (%v)", pid, why)
@@ -57,6 +59,10 @@ func CheckOffline(ctx context.Context, cfg config.Config, why error) (api.CheckR
 				g.Needs = append(g.Needs, p)
 			}
 		}
+	}
+	if !g.Member && storeErr == nil {
+		down := api.Errorf(api.CodeUnreachable, "this machine is in no cluster, and its agent does not answer: %s", g.AgentDown)
+		addWaiting(ctx, cfg, self.LocalAddress(), down.WithHint(cause.FixRestart()), &g)
 	}
 	f, err := collect(ctx, cfg, g)
 	if err != nil {

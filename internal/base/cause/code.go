@@ -3,6 +3,7 @@ package cause
 // Codes of causes. Each has a row in Kinds. Some are also the names of status checks.
 const (
 	AgentDown          = "agent-down"
+	NoCluster          = "no-cluster"
 	NoLeader           = "no-leader"
 	Quorum             = "quorum"
 	ContainerdDown     = "containerd-down"

@@ -106,6 +106,7 @@ var Kinds = []Kind{
 	{Code: PacketsLost, Traits: Transient},
 	{Code: DNSUpstream},
 	{Code: SubnetFull},
+	{Code: NoCluster},
 	{Code: NoLeader, Scope: SeveralNodes, Traits: Transient},
 	{Code: ContainerdDown, Traits: Transient},
 	{Code: DockerDown},

@@ -60,6 +60,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.machine()
 	j.daemons()
 	j.agent()
+	j.waiting()
 	j.portForwards()
 	j.probes()
 	j.exits()

@@ -23,6 +23,8 @@ import (
 type Facts struct {
 	Node   string
 	Member bool // it belongs to a cluster
+	// Waiting is nil unless the machine waits for a cluster.
+	Waiting *Waiting
 	// AgentDown is why this node's own agent does not answer; "" where it does.
 	AgentDown string
 	// Status is what the agent says of itself; nil without one.

@@ -42,6 +42,11 @@ func (c *collector) peerSources(ctx context.Context) (err error) {
 		p.Calling = callers[p.Name]
 		sources = append(sources, p.source())
 	}
+	if c.f.Waiting != nil {
+		for _, listed := range c.f.Waiting.Listed {
+			sources = append(sources, listed.source())
+		}
+	}
 	for _, client := range c.f.Clients {
 		sources = append(sources, client.Contact.Endpoint.Addr())
 	}

@@ -22,7 +22,7 @@ const maxSkew = 5 * time.Second
 func (j *judgement) peers() {
 	f := j.f
 	j.ownAddress()
-	j.ports()
+	j.ports(j.f.Peers)
 	for _, p := range f.Peers {
 		if p.Passes > 0 {
 			j.error(cause.PathMTU, p.Name, fmt.Sprintf("packets larger than %d bytes do not reach node %s, but the MTU of this node's containers is %d", p.Passes, p.Name, p.Sent),

@@ -81,9 +81,9 @@ func (f Facts) blockedCallsOf(p Peer) blockedCalls {
 
 // ports reports each rule of this host's firewall that drops other nodes' calls. One fix covers all nodes whose calls
 // the rule drops.
-func (j *judgement) ports() {
+func (j *judgement) ports(callers []Peer) {
 	var rules []blockedCalls
-	for _, p := range j.f.Peers {
+	for _, p := range callers {
 		b := j.f.blockedCallsOf(p)
 		if b.ports == nil {
 			continue
@@ -118,7 +118,7 @@ func (f Facts) merge(b, other blockedCalls) blockedCalls {
 func (b blockedCalls) finding() cause.Finding {
 	var names []string
 	for _, p := range b.peers {
-		if !b.call.Src.IsValid() {
+		if !b.call.Src.IsValid() || p.Name == p.source().String() {
 			names = append(names, "node "+p.Name)
 		} else {
 			names = append(names, fmt.Sprintf("node %s (%s)", p.Name, p.source()))

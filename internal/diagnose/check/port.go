@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -72,7 +73,7 @@ func (f Facts) fromStranger() firewall.Packet {
 			continue
 		}
 		p.In = f.LinkName(a.Index)
-		if f.Advertised.Addr().IsPrivate() {
+		if cmp.Or(f.Advertised, f.Address).Addr().IsPrivate() {
 			p.Src = p.Dst.Next()
 			if !a.Prefix.Contains(p.Src.Next()) {
 				p.Src = p.Dst.Prev()
@@ -82,10 +83,23 @@ func (f Facts) fromStranger() firewall.Packet {
 	return p
 }
 
-// ClosedToNewNodes returns a finding if this node is a server, and its firewall would block a new node's join or
-// tunnel.
+// PortAdvice returns a note if the firewall of a machine that knows no other machine would block a new node. That is no
+// finding, because a single machine needs no open port.
+func (f Facts) PortAdvice() []string {
+	knowsOthers := len(f.Peers) > 0 || f.Waiting != nil && len(f.Waiting.Listed) > 0
+	closed, isClosed := f.ClosedToNewNodes()
+	if knowsOthers || !isClosed {
+		return nil
+	}
+	fix := cause.Fix{Text: closed.Mend, Caveat: cause.Caveat(closed.Caveat)}
+	return []string{closed.Message + "; before a node joins: " + fix.String()}
+}
+
+// ClosedToNewNodes returns a finding if this node is a server or may yet become one, and its firewall would block a new
+// node's join or tunnel.
 func (f Facts) ClosedToNewNodes() (api.CheckFinding, bool) {
-	if !f.Server || !f.Address.Addr().Is4() {
+	mayAdmit := f.Server || f.Waiting != nil
+	if !mayAdmit || !f.Address.Addr().Is4() {
 		return api.CheckFinding{}, false
 	}
 	d := f.closed(f.fromStranger(), f.Address.Port(), f.TunnelPort)

@@ -22,8 +22,8 @@ type Probe struct {
 type Unsent struct {
 	Peer   string // the node that provided no probe endpoint, or "" if the cause is on this node
 	Reason string
-	// Excused suppresses the finding. It is set if probes cannot be expected to work, for example because the host is
-	// in no cluster.
+	// Excused suppresses the finding. It is set if probes cannot be expected to work, for example because the agent is
+	// down.
 	Excused bool
 }
 
