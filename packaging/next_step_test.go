@@ -19,21 +19,22 @@ func TestNextStepFitsTheMachine(t *testing.T) {
 		create = "cluster init --network auto, cluster join --ssh USER@THAT-MACHINE"
 		await  = "status --wait"
 	)
-	for _, tt := range []struct{ name, config, dataFile, want string }{
-		{"the default configuration", config.DefaultFile(), "", create},
-		{"an empty list", "[cluster]\njoin = [ ] # [\"a\"]\nfounder = \"\"", "", create},
-		{"a comment", "[cluster]\n# join = [\"a\"]", "", create},
-		{"a list", listed, "", await},
-		{"several lines", "[cluster]\r\njoin = [ # control nodes\r\n\t'a',\r\n]", "", await},
-		{"a dotted key", "cluster.\"join\"=[\"a\"]", "", await},
-		{"a former member", listed, cluster.FormerMemberFile, "cluster join"},
-		{"a former member without a list", "", cluster.FormerMemberFile, create},
-		{"a member", listed, "tls/node.crt", ""},
+	for _, tt := range []struct{ name, config, dataFile, data, want string }{
+		{"the default configuration", config.DefaultFile(), "", "", create},
+		{"an empty list", "[cluster]\njoin = [ ] # [\"a\"]\nfounder = \"\"", "", "", create},
+		{"a comment", "[cluster]\n# join = [\"a\"]", "", "", create},
+		{"a list", listed, "", "", await},
+		{"several lines", "[cluster]\r\njoin = [ # control nodes\r\n\t'a',\r\n]", "", "", await},
+		{"a dotted key", "cluster.\"join\"=[\"a\"]", "", "", await},
+		{"a former member", listed, cluster.FormerMemberFile, "", "cluster join"},
+		{"a former member without a list", "", cluster.FormerMemberFile, "", create},
+		{"a member of an abandoned rival", listed, cluster.FormerMemberFile, "0123abcd", await},
+		{"a member", listed, "tls/node.crt", "", ""},
 	} {
 		dest := t.TempDir()
 		files := map[string]string{config.DefaultPath: tt.config}
 		if tt.dataFile != "" {
-			files[filepath.Join(config.DefaultConfig().DataDir, tt.dataFile)] = ""
+			files[filepath.Join(config.DefaultConfig().DataDir, tt.dataFile)] = tt.data
 		}
 		for name, text := range files {
 			if err := os.MkdirAll(filepath.Dir(dest+name), 0o755); err != nil {
