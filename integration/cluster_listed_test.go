@@ -130,6 +130,9 @@ func (m *machine) namesOwnFirewall() {
 	if len(found) != 2 || found[0].Code != cause.PortFiltered || found[1].Code != cause.NoCluster {
 		m.t.Fatalf("want the firewall first, and then the missing cluster, got %+v", found)
 	}
+	if strings.Count(found[0].Message, "192.168.1.11") != 1 {
+		m.t.Errorf("the founder, which two entries list, is not named once: %s", found[0].Message)
+	}
 	m.host.Run(m.t, "sh", "-ec", strings.ReplaceAll(found[0].Mend, "sudo ", ""))
 	wantOnly(m.t, m.checkReport(), cause.NoCluster, m.name)
 }

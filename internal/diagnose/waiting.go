@@ -30,7 +30,10 @@ func addWaiting(ctx context.Context, cfg config.Config, own netip.AddrPort, reas
 			continue
 		}
 		for _, at := range slices.DeleteFunc(found, isOwnAddress) {
-			g.Waiting.Listed = append(g.Waiting.Listed, check.Peer{Name: name, Address: at})
+			isKnown := slices.ContainsFunc(g.Waiting.Listed, func(p check.Peer) bool { return p.Address == at })
+			if !isKnown { // A machine may be listed by its address and in a name.
+				g.Waiting.Listed = append(g.Waiting.Listed, check.Peer{Name: name, Address: at})
+			}
 		}
 	}
 }
