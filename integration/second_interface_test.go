@@ -167,13 +167,13 @@ func TestFirstNodeKeepsPublicAddress(t *testing.T) {
 	home.startAgent()
 	home.joinAt(a, "192.0.2.10")
 	home.listsAddresses("192.0.2.10 192.168.56.12 192.168.1.2")
-	web := a.serve("web")
-	b.serve("db")
+	web, db := a.serve("web"), b.serve("db")
 	home.serve("app")
 	home.awaitPacket("app", web.Address)
+	home.awaitPacket("app", db.Address)
 	a.refusesContainer("web", "192.0.2.10", "192.168.56.11")
 	b.refusesContainer("db", "192.0.2.10", "192.168.56.11")
-	a.eventually("check finds nothing", func() error { return clean(a.checkReport()) })
+	a.eventually("check finds nothing", func() error { return clean(a.checkReport("--all-nodes")) })
 }
 
 // TestListedBySecondInterface: the two files give a control node and a worker node their addresses in the shared network.
