@@ -76,7 +76,7 @@ func TestClusterFormsFromConfiguration(t *testing.T) {
 
 	worker.hostName = "localhost"
 	worker.startAgent()
-	worker.awaitStatus("waiting for another name than localhost")
+	worker.awaitStatus("waiting for a host name other than localhost")
 	worker.renameHost(worker.name)
 	worker.awaitStatus("the secret file " + secrets[worker] + " does not exist")
 	for _, m := range all {

@@ -57,13 +57,21 @@ func (a *app) agentResetCommand() *cobra.Command {
 		if a.output != formatTable && a.output != formatWide {
 			return nil
 		}
-		next := "stellar cluster init, stellar cluster join or stellar cluster restore"
-		if cfg, err := flags.resolve(a); err == nil && len(cfg.Cluster.Join) > 0 {
-			next = "stellar cluster join, which joins the machines in cluster.join, or stellar cluster restore"
-		}
-		_, err := fmt.Fprintln(stdout, "reset; next: "+next)
+		_, err := fmt.Fprintln(stdout, "reset; "+a.afterReset(&flags))
 		return err
 	})
+}
+
+// afterReset says how the machine gets into its next cluster.
+func (a *app) afterReset(flags *agentFlags) string {
+	cfg, err := flags.resolve(a)
+	if err != nil || len(cfg.Cluster.Join) == 0 {
+		return "next: stellar cluster init, stellar cluster join or stellar cluster restore"
+	}
+	if marker, err := os.Stat(filepath.Join(cfg.DataDir, cluster.FormerMemberFile)); err == nil && marker.Size() > 0 {
+		return "the agent now joins the other cluster in cluster.join; next: stellar status --wait"
+	}
+	return "next: stellar cluster join, which joins the machines in cluster.join, or stellar cluster restore"
 }
 
 // checkReset returns the error with which a running agent would refuse a reset.

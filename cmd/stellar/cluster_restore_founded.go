@@ -26,7 +26,7 @@ func (c *clusterRestore) replaceFounded(ctx context.Context, cl *client.Client, 
 	case alone && cfg.Cluster.Founder != "":
 		action = "delete cluster %.12s, whose only member is this machine, and restore the backup in its place"
 	case hasRival(status):
-		action = "delete this machine's state of cluster %.12s, whose other members then need `stellar agent reset`, and restore the backup in its place"
+		action = "replace this machine's state of cluster %.12s with the backup (afterwards, type `stellar agent reset` on that cluster's other members)"
 	default:
 		return nil
 	}

@@ -90,7 +90,7 @@ func (l *Local) checkName() error {
 	if l.Config().NodeName != "" {
 		fix = hint.SetConfig("node-name", "NAME")
 	}
-	return api.Errorf(api.CodeNotInitialized, "waiting for another name than %s, because a node keeps its name", name).WithHint(fix.Quoted())
+	return api.Errorf(api.CodeNotInitialized, "waiting for a host name other than %s, because a node cannot be renamed later", name).WithHint(fix.Quoted())
 }
 
 // joinListed is Join without an address.

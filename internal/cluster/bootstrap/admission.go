@@ -78,7 +78,7 @@ func (a *Admission) admit(ctx context.Context, from Key, r Request, census Censu
 	case own >= 0:
 		role, reply.Reached = api.RoleServer, answers[own].At
 	case len(missing) > 0:
-		return waitingFor("this machine is listed as a control node by its name", missing)
+		return waitingFor("cluster.join has this machine's name, so it waits to join as a control node", missing)
 	case r.Listed:
 		return api.Errorf(api.CodeUnreachable, "this machine is listed as a control node, but cannot be dialled at %s", strings.Join(a.List.Entries, ", ")).
 			WithHint("if one of those addresses is this machine's, open its port in all firewalls; otherwise add this machine to cluster.join there")

@@ -38,7 +38,7 @@ var (
 	errUnresolved   = errors.New("is a name that does not resolve")
 	errTooMany      = fmt.Errorf("is a name with more than %d addresses", config.MaxListed)
 	errWrongSecret  = errors.New("has another secret")
-	errNoProof      = errors.New("answers without a proof of the secret")
+	errNoProof      = errors.New("answers, but not as an agent with cluster.join does")
 	errNoSecret     = errors.New("is in a cluster, and admits no machine by a secret")
 	errOtherFounder = errors.New("has not found this machine at the founder's address")
 	errLimited      = errors.New("refuses this machine's address after too many wrong secrets or tokens")

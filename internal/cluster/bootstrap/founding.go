@@ -16,7 +16,7 @@ const listenTime = 2*callInterval + time.Second
 const waitingToFound = "waiting to create the cluster"
 
 // restoreHint tells the operator how to bring back a cluster whose control nodes were all reinstalled.
-var restoreHint = "on the listed machine that has made your latest backup: " + hint.AsRoot("stellar cluster restore FILE").Elsewhere().Quoted()
+var restoreHint = "on the machine in cluster.join that made your latest backup: " + hint.AsRoot("stellar cluster restore FILE").Elsewhere().Quoted()
 
 // noteFounder records which machine answers at the founder's entry. A name with several addresses has no founder.
 func (a *Applicant) noteFounder(founders []Answer) {

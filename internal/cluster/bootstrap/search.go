@@ -109,17 +109,21 @@ func (s *Search) Observing(next Responder) Responder {
 
 // Rival describes another cluster that has formed from the same list. The problem is empty if none is known.
 func (s *Search) Rival() (problem, fix string) {
-	reset := hint.AsRoot("stellar agent reset").Elsewhere().Quoted()
+	own, reset := s.Standing(), hint.AsRoot("stellar agent reset").Elsewhere().Quoted()
+	restoreOrReset := func(earlier, later string) string {
+		return fmt.Sprintf("to bring back cluster %.12s, %s; to keep cluster %.12s instead, on each member of %.12s: %s", earlier, restoreHint, later, earlier, reset)
+	}
 	if found := s.found.Load(); found != nil && len(found.foreign) > 0 {
-		problem = fmt.Sprintf("the listed control node %s is in another cluster, %.12s", found.foreign[0].Address, found.foreign[0].Cluster)
-		if own := s.Standing(); own.IsControl || own.HasLeader {
-			return problem, "keep one of the two clusters, and on each machine of the other: " + reset
+		other := found.foreign[0]
+		problem = fmt.Sprintf("the listed control node %s is in another cluster, %.12s", other.Address, other.Cluster)
+		if own.IsControl || own.HasLeader {
+			return problem, "keep one of the two clusters, and on each member of the other: " + reset
 		}
-		return problem, "to bring this cluster back, " + restoreHint + "; to move this machine to the other cluster instead: " + reset
+		return problem, restoreOrReset(own.Cluster, other.Cluster)
 	}
 	if call := s.foreign.Load(); call != nil && time.Since(call.at) < callerMemory {
-		return fmt.Sprintf("node %s of another cluster, %.12s, looks for its control nodes at this machine's address", call.Name, call.Cluster),
-			"to bring that cluster back, " + restoreHint + "; to keep this cluster instead, on " + call.Name + ": " + reset
+		problem = fmt.Sprintf("node %s of another cluster, %.12s, looks for its control nodes at this machine's address", call.Name, call.Cluster)
+		return problem, restoreOrReset(call.Cluster, own.Cluster)
 	}
 	return "", ""
 }

@@ -36,7 +36,7 @@ var fixes = []struct {
 	{errWrongSecret, "give this machine and %s the same secret file"},
 	{errNoSecret, "set cluster.join and cluster.secret-file on %s too, and check that file's mode"},
 	{errLimited, "give this machine and %s the same secret file; the limit ends by itself"},
-	{errNoProof, "if this lasts, `stellar status` on %s shows whether its agent has that port"},
+	{errNoProof, "if this lasts, `stellar status` on %s shows whether its agent runs, or another program holds the port"},
 	{errOtherFounder, "if this lasts, `stellar status` on %s shows what it finds at its cluster.founder"},
 	{errUnresolved, "correct %s in cluster.join, or add the name to DNS"},
 	{errTooMany, "let %s name only the control nodes"},

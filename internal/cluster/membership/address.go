@@ -177,7 +177,7 @@ func (n *Self) NoAddressError() error {
 	unmatched := UnmatchedSettings(n.Config())
 	for _, key := range []string{"listen", "advertise"} {
 		if setting, ok := unmatched[key]; ok {
-			return api.Errorf(api.CodeConflict, "%s: none matches %s, the setting %s", problem, setting, key).
+			return api.Errorf(api.CodeConflict, "%s: none matches %s, the value of the setting %s", problem, setting, key).
 				WithHint("give the host such an address, or change the setting: " + hint.SetConfig(key, "INTERFACE").Quoted())
 		}
 	}

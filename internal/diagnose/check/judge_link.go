@@ -36,7 +36,7 @@ func (j *judgement) links() {
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(f.Unmatched)) {
-		j.error(cause.NodeAddress, key, fmt.Sprintf("no address of this host matches %s, the setting %s", f.Unmatched[key], key),
+		j.error(cause.NodeAddress, key, fmt.Sprintf("no address of this host matches %s, the value of the setting %s", f.Unmatched[key], key),
 			"give the host such an address, or change the setting: "+hint.SetConfig(key, "INTERFACE").String())
 	}
 	// The snapshot has IPv4 addresses only.

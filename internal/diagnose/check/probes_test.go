@@ -200,7 +200,7 @@ func TestSettingMatchesNoAddress(t *testing.T) {
 	f := healthy()
 	f.Unmatched = map[string]hostport.Local{"metrics-listen": {Interface: "eth7"}}
 	found := Judge(f)
-	if len(found) != 1 || found[0].Code != cause.NodeAddress || !strings.Contains(found[0].Message, "matches eth7, the setting metrics-listen") {
+	if len(found) != 1 || found[0].Code != cause.NodeAddress || !strings.Contains(found[0].Message, "matches eth7, the value of the setting metrics-listen") {
 		t.Errorf("findings: %+v", found)
 	}
 }

@@ -88,7 +88,7 @@ func TestRemovalVoidsOlderPins(t *testing.T) {
 		if !voids("nas", 1000) || voids("printer", 1) {
 			b.t.Error("without a leader, the removal must void all pins of its own name, and no others")
 		}
-		if b.keeper.RefusePin("nas") == nil || b.keeper.RefusePin("printer") != nil {
+		if b.keeper.RefusePin("nas", "home") == nil || b.keeper.RefusePin("printer", "home") != nil {
 			b.t.Error("exactly the pins that would be void must be refused")
 		}
 
@@ -99,7 +99,7 @@ func TestRemovalVoidsOlderPins(t *testing.T) {
 			}
 			return nil
 		})
-		b.must(b.keeper.RefusePin("nas"))
+		b.must(b.keeper.RefusePin("nas", "home"))
 		b.index.Store(60)
 		b.reboot()
 		if !voids("nas", 50) || voids("nas", 51) {

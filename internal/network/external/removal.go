@@ -41,13 +41,13 @@ func (k *Keeper) VoidsPin(name string, pinned ipam.Revision) bool {
 }
 
 // RefusePin returns an error while a new pin of the named service would be void, because no leader has dated the removal
-// of an earlier service of that name.
-func (k *Keeper) RefusePin(name string) error {
+// of an earlier service of that name. node is this node's name.
+func (k *Keeper) RefusePin(name, node string) error {
 	if removed, wasRemoved := k.current().Removed[name]; !wasRemoved || removed != (ipam.Revision{}) {
 		return nil
 	}
-	return api.Errorf(api.CodeNoLeader, "the node of external service %s has not reached the leader since it removed a service of that name", name).
-		WithHint("try again; if this lasts, `stellar status` on that node shows the cause")
+	return api.Errorf(api.CodeNoLeader, "node %s has removed an earlier external service %s, and has not reached the leader since", node, name).
+		WithHint("try again; if this lasts, `stellar status` on " + node + " shows the cause")
 }
 
 // dateRemovals gives each undated removal the cluster's present revision, and reports whether all removals have one. Until

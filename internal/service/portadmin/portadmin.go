@@ -110,7 +110,7 @@ func (b *Backend) plan(ctx context.Context, p *service.Parts, f ipam.PortForward
 	if add.container.Node == b.ID {
 		add.hidesClients = p.Forwards.HidesClients(add.container, add.Protocol)
 		if add.Pin.External {
-			err = p.External.RefusePin(add.Pin.Name)
+			err = p.External.RefusePin(add.Pin.Name, b.Name)
 		}
 	} else if add.container.Node != "" && !forwarded {
 		add, err = confirmTarget(ctx, p, add, s)
