@@ -188,7 +188,9 @@ func (j *journey) staysOutAfterReset(m *machine) {
 	j.follows(m, "stellar agent reset")
 	m.systemctl("restart")
 	m.awaitStatus("has left its cluster", rejoin)
-	m.refuses(5, rejoin, "check")
+	if found := wantOnly(j.t, m.checkReport(), cause.NoCluster, m.name); !strings.Contains(found.Mend, rejoin) {
+		j.t.Errorf("the fix of check is %q", found.Mend)
+	}
 	j.follows(m, "stellar cluster join")
 	m.awaitReady()
 	m.wantRole(api.RoleNode)
