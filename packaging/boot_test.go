@@ -110,7 +110,9 @@ func TestBootWithSlowNetwork(t *testing.T) {
 	if now := worker.run("systemctl", "show", "-P", "MainPID", "containerd"); now != containerd {
 		t.Errorf("containerd was process %s, and is %s", containerd, now)
 	}
-	worker.run("systemctl", "stop", "stellar", "stellar-online", "containerd", "docker")
+	// Like shutdown.target, this unit stops the others in one transaction. `systemctl stop` makes one for each unit.
+	const units = "stellar.service stellar-online.service containerd.service docker.service"
+	worker.run("systemd-run", "-p", "Type=oneshot", "-p", "Conflicts="+units, "-p", "After="+units, "true")
 	agentStop := worker.stopTime("stellar")
 	for _, engine := range []string{"containerd", "docker"} {
 		if worker.stopTime(engine) > agentStop {
