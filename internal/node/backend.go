@@ -159,8 +159,8 @@ func (n *Node) ready() (*parts, error) {
 	switch p, refusal := n.current(), n.refusal.Load(); {
 	case n.local.Recovery.Resetting():
 		return nil, starting("deleting its former cluster")
-	case n.IsRenaming():
-		return nil, starting("taking its host's new name")
+	case n.AnnouncedRestart() != "":
+		return nil, starting(n.AnnouncedRestart())
 	case p != nil:
 		return p, nil
 	case refusal != nil:

@@ -151,11 +151,18 @@ func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 	if m.Role == ipam.RoleRouter {
 		return api.Errorf(api.CodeDenied, "%s is an infrastructure router and cannot be a Raft member", m.Name).WithHint("`stellar node ls` shows the nodes")
 	}
+	wasInRaft := n.InRaft(m.ID)
 	if err := n.sendIntoRaft(ctx, m, c); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, promoteTimeout)
 	defer cancel()
+	// A Raft member has caught up already, and would get its vote just before its restart.
+	for wasInRaft && !n.isUp(ctx, m) {
+		if !chans.Sleep(ctx, promotePoll) {
+			return api.Errorf(api.CodeTimeout, "%s is a server now, but has not restarted", m.Name).WithHint("on " + m.Name + ": `stellar check`")
+		}
+	}
 	for {
 		err := n.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangePromote, Node: m.ID, Force: c.Force})
 		switch {
@@ -170,6 +177,17 @@ func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 			return membership.Outcome(err)
 		}
 	}
+}
+
+// isUp reports whether a member's agent answers, and is neither starting nor about to restart.
+func (n *Parts) isUp(ctx context.Context, m ipam.Node) bool {
+	ctx, cancel := context.WithTimeout(ctx, membership.RelayTimeout)
+	defer cancel()
+	to, err := n.Relay(ctx, m.ID, m.Address)
+	if err == nil {
+		_, err = to.RaftStats(ctx)
+	}
+	return err == nil
 }
 
 // sendIntoRaft gives a follower the server role and tells it to join Raft. If that fails, sendIntoRaft restores the

@@ -9,6 +9,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,16 +109,16 @@ type Self struct {
 	id    Identity
 	start peer.Start
 
-	fence     fenceState
-	contact   *contact
-	certs     atomic.Pointer[pki.Store] // nil before the node belongs to a cluster
-	listed    atomic.Pointer[Home]      // see PreferListed
-	opened    atomic.Pointer[place]     // nil before the node-to-node port opens
-	listening pendingListener           // the socket that a join has opened
-	renaming  atomic.Bool               // see IsRenaming
-	verified  bool                      // the store was found intact when this process began
-	broken    error                     // non-nil if a store exists but cannot be used
-	router    bool                      // this machine is an infrastructure router
+	fence      fenceState
+	contact    *contact
+	certs      atomic.Pointer[pki.Store] // nil before the node belongs to a cluster
+	listed     atomic.Pointer[Home]      // see PreferListed
+	opened     atomic.Pointer[place]     // nil before the node-to-node port opens
+	listening  pendingListener           // the socket that a join has opened
+	restartFor atomic.Pointer[string]    // see AnnounceRestart
+	verified   bool                      // the store was found intact when this process began
+	broken     error                     // non-nil if a store exists but cannot be used
+	router     bool                      // this machine is an infrastructure router
 }
 
 // Load reads this node's identity from the data directory, or creates a new identity. The caller must have locked the
@@ -186,13 +187,17 @@ func (n *Self) FollowHostName() error {
 	if name == n.id.Name {
 		return nil
 	}
-	n.renaming.Store(true)
+	n.AnnounceRestart("taking its host's new name")
 	n.StartAnew()
 	return api.Errorf(api.CodeNoLeader, "%w, %s", api.ErrRenaming, name).WithHint("try again")
 }
 
-// IsRenaming reports whether FollowHostName has asked for a restart.
-func (n *Self) IsRenaming() bool { return n.renaming.Load() }
+// AnnounceRestart makes the API treat the node as starting, so that callers wait for the restart that is about to follow.
+// The phase says what the restart is for.
+func (n *Self) AnnounceRestart(phase string) { n.restartFor.Store(&phase) }
+
+// AnnouncedRestart returns the argument of AnnounceRestart, or "".
+func (n *Self) AnnouncedRestart() string { return *cmp.Or(n.restartFor.Load(), new("")) }
 
 // Start returns this start of the node. Each call of Load makes a new one.
 func (n *Self) Start() peer.Start { return n.start }

@@ -120,6 +120,7 @@ func (w *Watcher) EnterRaft(ctx context.Context) error {
 		}
 	}
 	w.log.Info("this node was promoted to server and is joining Raft")
+	w.member.AnnounceRestart("becoming a control node")
 	time.AfterFunc(restartDelay, w.member.StartAnew)
 	return nil
 }
