@@ -36,6 +36,9 @@ func TestIdentityIsMadeOnce(t *testing.T) {
 		t.Errorf("identity %+v", first)
 	}
 	for _, name := range []string{"a", ""} {
+		if name == "" { // Before its admission, a node without a configured name follows its host.
+			admit(t, dir)
+		}
 		if again, err := LoadIdentity(dir, name); err != nil || !reflect.DeepEqual(again, first) {
 			t.Errorf("again: %+v, %v; want %+v", again, err, first)
 		}
