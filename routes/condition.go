@@ -32,7 +32,8 @@ func asymmetric(w Wants, goals []goal, answers map[netip.Addr]nlx.Lookup) (index
 			nodes = append(nodes, g.leadsTo())
 		}
 	}
-	return self.Index, nodes
+	slices.Sort(nodes)
+	return self.Index, slices.Compact(nodes) // A node has a route for each of its networks.
 }
 
 func strictFilter(w Wants, device string, nodes []string) Condition {
