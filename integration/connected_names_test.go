@@ -132,17 +132,20 @@ func (s sameNamePair) forwardsToChosenNamesake() {
 }
 
 // pointsRecordToUniqueName follows the fixes of `dns set` and `check` for a wildcard whose target runs on both machines.
-// The panel at home has an alias by now.
 func (s sameNamePair) pointsRecordToUniqueName() {
 	const set = "stellar dns set '*.home.example.com' panel.apps"
 	const warning = "the record *.home.example.com can lead to any of the unrelated containers that are called panel in network apps"
 	fix := "stellar dns set '*.home.example.com' panel-" + s.home.name + ".apps"
-	s.server.says("/", set, 0, warning, "for panel on node "+s.home.name+", type `"+fix+"`")
+	alias := "stellar.io/aliases=panel-" + s.home.name
+	s.server.says("/", set, 0, warning, "for panel on node "+s.home.name+", recreate it with the label "+alias+", and type `"+fix+"`")
 	s.reaches(s.server, "photos.home.example.com", "panel@server")
 	out := s.home.says("/", "stellar check --all-nodes", 5, warning, "`"+fix+"` on node "+s.server.name)
 	if count := strings.Count(out, warning); count != 1 {
 		s.t.Errorf("check has the warning %d times:\n%s", count, out)
 	}
+	s.home.docker("rm", "--force", "panel")
+	s.serve(s.home, "panel", "apps", "--label", alias)
+	s.reaches(s.server, "panel-"+s.home.name, "panel@home")
 	if out := s.server.says("/", fix, 0); strings.Contains(out, "unrelated") {
 		s.t.Errorf("the unique name gets a warning too:\n%s", out)
 	}
