@@ -149,6 +149,34 @@ func TestIngressOfMasqueradedGuests(t *testing.T) {
 	expect(map[string]bool{inDefault: false, inStaging: true, inProd: true, fromMember: true})
 }
 
+// TestIngressOfOtherPluginsContainers: a container that CNI's ptp has connected with one of this node's addresses is inside
+// the cluster. A machine that forges such an address is not.
+func TestIngressOfOtherPluginsContainers(t *testing.T) {
+	t.Parallel()
+	inModes(t, func(t *testing.T, mode func(*Config)) {
+		t.Parallel()
+		b := newIngressBed(t, mode)
+		b.setIngress(b.limited())
+		const own, forged = "172.16.0.50", "172.16.0.51"
+		target, other := b.attach("172.16.0.2"), b.attach("172.31.240.1")
+		guest := testx.NewNetNS(t)
+		b.host.Run(t, "sh", "-ec", `ip link add ptp type veth peer name eth0 netns `+guest.Name+`
+			ip address add 172.16.0.1/32 dev ptp; ip link set ptp up; ip route add `+own+` dev ptp; sysctl -w net.ipv4.conf.ptp.forwarding=1`)
+		guest.Run(t, "sh", "-ec", "ip address add "+own+"/32 dev eth0; ip link set eth0 up; ip route add default via 172.16.0.1 dev eth0 onlink")
+		guest.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, target.spec.Addr.String())
+		if _, err := guest.Output("ping", "-n", "-c", "1", "-W", "0.3", other.spec.Addr.String()); err == nil {
+			t.Error("the container reaches another network")
+		}
+
+		b.lan.Outside.Run(t, "ip", "address", "add", forged+"/32", "dev", "lo")
+		target.run("nft", "table ip seen { chain in { type filter hook input priority 0; ip saddr "+forged+" counter; }; }")
+		b.expectIngress(forged, "172.16.0.2:80", false)
+		if seen := target.run("nft", "list", "table", "ip", "seen"); !strings.Contains(seen, "packets 0 ") {
+			t.Errorf("forged packets have arrived:\n%s", seen)
+		}
+	})
+}
+
 // TestIngressChanges: narrowing ends open connections, the limits outlive the process and a flush of the rule set, and
 // networks that accept any source need no rules.
 func TestIngressChanges(t *testing.T) {

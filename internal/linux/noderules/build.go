@@ -55,6 +55,7 @@ func (b *builder) arrivingPackets() {
 		b.filterRoutedSources(), // This check ends the chain for the packets of containers.
 		b.requireTunnelFrom(),
 		b.limitTunnelSources(),
+		b.dropForgedOwnSources(),
 		b.dropTaggedRequests(),
 		b.dropPlainIPv6In())
 	b.ip.filter(layout.Fragments, rules.Prerouting, afterReassembly,

@@ -79,6 +79,7 @@ func (b *builder) checkAllowFrom() []rules.Rule {
 			rule("pass packets from the containers' foreign interfaces to nodes", rules.In(b.nodeAddrs(), rules.Destination), b.fromForeignLink(), rules.Return()))
 	}
 	list = append(list,
+		rule("pass the containers of other CNI plugins", rules.Source.Within(b.Subnet), b.inCluster(rules.Destination), rules.ConnStatus.Lacks(rules.StatusTranslated), rules.Return()),
 		rule("pass ICMP errors", rules.ConnState.Has(rules.StateRelated), rules.Return()),
 		rule("pass packets to networks with allow-from any", rules.In(set(openSet, ingress.Open), rules.Destination), rules.Return()),
 		rule("pass sources in the network's allow-from", rules.In(allowedSet, rules.Source, rules.Destination), rules.Return()),
@@ -86,6 +87,19 @@ func (b *builder) checkAllowFrom() []rules.Rule {
 			rules.In(set(defaultSourceSet, ingress.DefaultSources), rules.Source), rules.Return()),
 		rule("drop sources that are not in allow-from", deny()))
 	return oneRule("check sources against allow-from", b.ip.jumpIPv4(layout.AllowFrom, list...))
+}
+
+// dropForgedOwnSources lets checkAllowFrom trust a source in this node's subnet. A plugin such as ptp puts those addresses
+// behind interfaces that only their routes identify. Older kernels check the reverse path only in the prerouting hook.
+func (b *builder) dropForgedOwnSources() []rules.Rule {
+	if b.Ingress == nil {
+		return nil
+	}
+	claimsOwnSource := slices.Concat(rules.Source.Within(b.Subnet), notFromContainers(), b.inCluster(rules.Destination))
+	if b.Tunnel != "" { // WireGuard has checked the source.
+		claimsOwnSource = slices.Concat(claimsOwnSource, notIn(b.Tunnel))
+	}
+	return ipv4Only(rule("drop forged sources in this node's subnet", claimsOwnSource, rules.NoReversePath(), deny()))
 }
 
 // fromMember is the condition under which a shortcut may skip the --allow-from check. An IPv4 packet must come from
