@@ -21,6 +21,7 @@ func TestRemovedNodeReturns(t *testing.T) {
 	for _, n := range nodes {
 		n.routed(nodes...)
 	}
+	awaitVoters(t, nodes) // The snapshots that follow the joins are written by then, so none of them has the lease.
 	old := c.start("old")
 	_ = c.stopAgent(syscall.SIGKILL)
 	a.eventually("c is removed", func() error {

@@ -68,6 +68,7 @@ func TestMoreMachines(t *testing.T) {
 	token, join := tokenCommands(t)
 	look := []string{"sudo stellar node ls", "sudo stellar route ls", "sudo stellar endpoint ls"}
 	types(0, "sudo stellar cluster init")
+	nodes[0].trustSwitch() // The LAN has public addresses, and no WireGuard.
 	for i, n := range nodes[1:] {
 		for _, command := range token {
 			types(0, command)

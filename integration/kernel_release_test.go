@@ -28,7 +28,7 @@ func TestSiteWithoutWireGuard(t *testing.T) {
 	server.start("a")
 	nas.start("b")
 	for n, peer := range map[*node]string{server: "b", nas: "a"} {
-		n.awaitOutput("there is no tunnel, because one of the two has no WireGuard", "route", "ls", "-o", "wide")
+		n.awaitOutput("a link with public addresses is not trusted, and one of the two has no WireGuard", "route", "ls", "-o", "wide")
 		n.eventually("trace on "+n.name+" names WireGuard", func() error {
 			out, err := n.run("trace", n.name, peer) // A broken path fails the command.
 			if _, conclusion, _ := strings.Cut(out, "\nCause"); !strings.Contains(conclusion, "WireGuard") {

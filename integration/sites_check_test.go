@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // awaitFindings waits until `check` reports exactly these codes and subjects, and returns its text. It
@@ -63,8 +65,13 @@ func TestCheckHealthyHomes(t *testing.T) {
 			}
 		}
 	}
-	for _, ends := range [][]string{{"a", vault}, {"b", vault}, {h.address[h.b], "d"}, {h.address[h.d], "a"}, {"b", "d"}, {"a", "b"}} {
+	for _, ends := range [][]string{{"a", vault}, {"b", vault}, {"b", "d"}, {"a", "b"}} {
 		h.c.cli(append([]string{"trace"}, ends...)...)
+	}
+	for container, host := range map[string]string{h.address[h.b]: "d", h.address[h.d]: "a"} {
+		if out, err := h.c.run("trace", container, host); err == nil || !strings.Contains(out, "Cause: "+cause.PathClosed) {
+			t.Errorf("from a container to the programs of node %s: %v\n%s", host, err, out)
+		}
 	}
 	if out, err := h.b.run("trace", vault, "a"); err == nil || !strings.Contains(out, "network-apart") {
 		t.Errorf("from an internal network to another node: %v\n%s", err, out)
