@@ -21,6 +21,7 @@ var withoutCounterpart = map[string]string{
 	"limit the foreign interfaces of this node's containers to the metrics": "chain prerouting drops everything to the prefix",
 	"limit managed bridges to the metrics":                                  "the managed bridges have no IPv6",
 	"drop unencrypted packets from peers that must use the tunnel":          "chain prerouting drops everything from the prefix",
+	"drop forged sources in this node's subnet":                             "chain prerouting drops everything from the prefix",
 	"translate DNS queries to the gateway":                                  "the server has no IPv6 address",
 	"protect the DNS server's port":                                         "the server has no IPv6 address",
 	"redirect DNS queries to the server's port":                             "the server has no IPv6 address",
