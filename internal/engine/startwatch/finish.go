@@ -113,15 +113,21 @@ func (w *Watch) isStarting(ctx context.Context, id string) bool {
 
 // discard stops a failed container so that it does not restart. If the container was created after Start, discard also
 // removes it. An older container is kept, because it may hold data.
+//
+// Under the restart policy "always", containerd may start the container again during the removal. `nerdctl rm --force` then
+// succeeds without removing it, so discard repeats the removal until the container is gone or ctx ends.
 func (w *Watch) discard(ctx context.Context, id string) error {
-	list, err := w.cli.Inspect(ctx, id)
-	if err != nil || len(list) == 0 {
-		return err
+	for {
+		list, err := w.cli.Inspect(ctx, id)
+		if err != nil || len(list) == 0 {
+			return err
+		}
+		_, err = w.cli.Output(ctx, "stop", "--time", "0", id)
+		if list[0].Created.Before(w.since) {
+			return err
+		}
+		if _, err := w.cli.Output(ctx, "rm", "--force", "--volumes", id); err != nil {
+			return err
+		}
 	}
-	// Always stop the container first, because containerd's restart monitor would race with the removal.
-	_, err = w.cli.Output(ctx, "stop", "--time", "0", id)
-	if !list[0].Created.Before(w.since) {
-		_, err = w.cli.Output(ctx, "rm", "--force", "--volumes", id)
-	}
-	return err
 }
