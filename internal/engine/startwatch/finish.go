@@ -19,6 +19,8 @@ const (
 	attachTimeout = 20 * time.Second
 	// cleanupTimeout bounds the removal of failed containers, which goes on after ctx has ended.
 	cleanupTimeout = time.Minute
+	// maxRemovals keeps one container that cannot be removed from using up cleanupTimeout.
+	maxRemovals = 5
 	// inspectInterval limits how often containers are inspected, because each inspection starts a nerdctl process.
 	inspectInterval = time.Second
 )
@@ -115,12 +117,15 @@ func (w *Watch) isStarting(ctx context.Context, id string) bool {
 // removes it. An older container is kept, because it may hold data.
 //
 // Under the restart policy "always", containerd may start the container again during the removal. `nerdctl rm --force` then
-// succeeds without removing it, so discard repeats the removal until the container is gone or ctx ends.
+// succeeds without removing it, so discard repeats the removal up to maxRemovals times.
 func (w *Watch) discard(ctx context.Context, id string) error {
-	for {
+	for removals := 0; ; removals++ {
 		list, err := w.cli.Inspect(ctx, id)
 		if err != nil || len(list) == 0 {
 			return err
+		}
+		if removals == maxRemovals {
+			return fmt.Errorf("it still exists after %d attempts", maxRemovals)
 		}
 		_, err = w.cli.Output(ctx, "stop", "--time", "0", id)
 		if list[0].Created.Before(w.since) {

@@ -1,6 +1,7 @@
 package startwatch
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -29,5 +30,17 @@ func TestDiscardRepeatsLostRemoval(t *testing.T) {
 	}
 	if _, err := os.Stat(container); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the container is still there: %v", err)
+	}
+}
+
+// TestDiscardGivesUp checks that a container which cannot be removed leaves the time for the other containers.
+func TestDiscardGivesUp(t *testing.T) {
+	t.Parallel()
+	const neverRemoves = `[ "$1" != container ] || echo '[{"Id": "c", "Created": "2000-01-01T00:00:00Z"}]'`
+	ctx, cancel := context.WithTimeout(t.Context(), cleanupTimeout)
+	defer cancel()
+	w := &Watch{cli: engine.Client{"sh", "-c", neverRemoves, "sh"}}
+	if err := w.discard(ctx, "c"); err == nil || ctx.Err() != nil {
+		t.Errorf("got %v, want an error before the cleanup's time has run out", err)
 	}
 }
