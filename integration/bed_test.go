@@ -26,7 +26,6 @@ import (
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/internal/testx/tiers"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -113,7 +112,7 @@ func buildAgent(path string, flags ...string) error {
 
 // buildBinary builds the program under test.
 func buildBinary(path string, flags ...string) error {
-	args := append([]string{"build", "-tags", tiers.BuildTags, "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", path}, flags...)
+	args := append([]string{"build", "-tags", testx.BuildTags, "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", path}, flags...)
 	cmd := exec.Command("go", append(args, "stellar.io/stellar/cmd/stellar")...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if slices.Contains(flags, "-race") {
@@ -145,6 +144,20 @@ type node struct {
 	awaitsElections bool // see withLeader
 	trustsSwitch    bool // see trustSwitch
 
+	// A node of a lab has these fields.
+	lab        *lab
+	port       string // the other end of eth0
+	wire       func() // creates eth0 as it was last connected
+	wgName     string
+	stopWG     func()
+	containers []string // started again at boot
+
+	// A node with Docker or nerdctl has these fields.
+	daemon  *dockerd // nil without Docker
+	nerdctl string   // the program's path; "" without nerdctl
+	folders string   // holds what its engine writes to the system's folders; see ownFolders
+	env     []string // of the commands that its user types
+
 	agent *exec.Cmd
 	ended chan error
 	log   string
@@ -155,7 +168,7 @@ type node struct {
 type nodeOptions struct {
 	version      testx.Version
 	flags        []string
-	config       string        // more tables for the configuration file of a machine
+	config       string        // the text of the agent's configuration file
 	mode         string        // as node.mode; "": the suite's
 	build        string        // as node.build
 	images       []testx.Image // besides busybox and probe
@@ -164,6 +177,10 @@ type nodeOptions struct {
 	userns       bool          // a machine's containerd, dockerd and agent run in a user namespace that owns its network
 	noContainerd bool          // it is started by the test
 	noAgent      bool
+
+	docker        string         // debianDocker or newDocker starts that Docker on the node's containerd
+	prepareDocker func(*dockerd) // runs before Docker starts
+	nerdctl       bool           // the node's user has nerdctl
 
 	awaitsElections bool // see node.withLeader
 	sharedSwitch    bool // strangers share the switch of testx.NewLAN, so the cluster keeps encrypt=auto
@@ -195,10 +212,23 @@ func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 		}
 	})
 	n := &node{
-		t: t, name: string(rune('a' + host)), host: lan.Hosts[host], outside: lan.Outside, dir: dir, flags: o.flags,
+		t: t, name: string(rune('a' + host)), host: lan.Hosts[host], outside: lan.Outside, dir: dir, flags: slices.Clone(o.flags),
 		log: filepath.Join(dir, "agent.log"), mode: cmp.Or(o.mode, suiteMode(host)), build: o.build,
 		awaitsElections: o.awaitsElections, trustsSwitch: lan.PublicSwitch && !o.sharedSwitch,
 	}
+	o = n.prepareEngine(o)
+	if o.config != "" {
+		n.flags = append(n.flags, "--config", writeConfig(t, o.config))
+	}
+	n.startContainerd(o)
+	n.startEngine(o)
+	return n
+}
+
+// startContainerd starts the node's containerd. When the test ends, it stops the agent and checks its log.
+func (n *node) startContainerd(o nodeOptions) {
+	t := n.t
+	t.Helper()
 	testx.NeedContainerd(t, o.version)
 	img, err := image()
 	if err != nil {
@@ -209,7 +239,7 @@ func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 		DefaultTimers: isBenchmark,
 
 		Version: o.version, NetNS: n.host.Name, Images: append([]testx.Image{img}, o.images...), Through: slices.Concat(o.through, n.host.AsOwner()),
-		Env: append([]string{"STELLAR_ADDRESS=unix://" + filepath.Join(dir, "run", "stellar.sock")}, o.env...), // for stellar-runc
+		Env: append([]string{"STELLAR_ADDRESS=unix://" + filepath.Join(n.dir, "run", "stellar.sock")}, o.env...), // for stellar-runc
 	})
 	t.Cleanup(func() {
 		n.stopAgent(syscall.SIGTERM)
@@ -223,7 +253,6 @@ func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 			t.Fatal(err)
 		}
 	}
-	return n
 }
 
 func (n *node) args(extra ...string) []string {

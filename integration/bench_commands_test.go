@@ -50,7 +50,7 @@ func benchCommands(b *testing.B, t *table) {
 		b.ReportMetric(0, "ns/op") // the table has the figures
 		bed := startCNIFollower(b)
 		ctr := containerClient{
-			name: "ctr", node: bed.node, label: []string{"--label", label}, bridge: []string{"--cni"}, rounds: 100, burstRounds: 15,
+			name: "ctr", node: bed, label: []string{"--label", label}, bridge: []string{"--cni"}, rounds: 100, burstRounds: 15,
 			run: func(id string, flags []string, program ...string) *exec.Cmd {
 				run := []string{"--address", bed.containerd.Address, "run", "--rm"}
 				return bed.command("/", bed.containerd.CtrPath(), slices.Concat(run, flags, []string{testx.BusyboxName, id}, program)...)
@@ -58,7 +58,7 @@ func benchCommands(b *testing.B, t *table) {
 		}
 		ctr.measure(b, t)
 		nerdctl := containerClient{
-			name: "nerdctl", node: bed.node, none: []string{"--net", "none"}, label: []string{"--net", "none", "--label", label},
+			name: "nerdctl", node: bed, none: []string{"--net", "none"}, label: []string{"--net", "none", "--label", label},
 			bridge: []string{"--net", "bridge"}, rounds: 40, burstRounds: 7, run: bed.runRemoved,
 		}
 		nerdctl.measure(b, t)
@@ -67,7 +67,7 @@ func benchCommands(b *testing.B, t *table) {
 		b.ReportMetric(0, "ns/op")
 		bed := startDockerFollower(b)
 		docker := containerClient{
-			name: "Docker", node: bed.node, none: []string{"--net", "none"}, label: []string{"--net", "none", "--label", label},
+			name: "Docker", node: bed, none: []string{"--net", "none"}, label: []string{"--net", "none", "--label", label},
 			bridge: []string{"--net", "bridge"}, rounds: 40, burstRounds: 7, run: bed.runRemoved,
 		}
 		docker.measure(b, t)
@@ -75,21 +75,21 @@ func benchCommands(b *testing.B, t *table) {
 }
 
 // runRemoved prepares `run --rm` by nerdctl or Docker, which choose the container's ID themselves.
-func (b *composeBed) runRemoved(_ string, flags []string, program ...string) *exec.Cmd {
-	return b.command("/", b.nerdctl, slices.Concat([]string{"run", "--rm"}, flags, []string{testx.BusyboxName}, program)...)
+func (b *node) runRemoved(_ string, flags []string, program ...string) *exec.Cmd {
+	return b.command("/", b.engineClient(), slices.Concat([]string{"run", "--rm"}, flags, []string{testx.BusyboxName}, program)...)
 }
 
 // startCNIFollower forms a cluster of three, and returns a follower that has ctr, nerdctl and CNI's plugins.
-func startCNIFollower(b *testing.B) *composeBed {
+func startCNIFollower(b *testing.B) *node {
 	lan := testx.NewLAN(b, 3)
 	var nodes []*node
 	for i := range lan.Hosts {
-		nodes = append(nodes, newNode(b, lan, i, withCompose(b, nodeOptions{})))
+		nodes = append(nodes, newNode(b, lan, i, nodeOptions{nerdctl: true}))
 	}
 	form(nodes)
 	nodes[0].voters(len(nodes))
 	_, followers := leaderIn(b, nodes, nodes[0])
-	bed := newComposeBed(followers[0])
+	bed := followers[0]
 	// nerdctl also needs the plugin tuning, which comes from the distribution.
 	const install = `mkdir -p /etc/cni/net.d /opt/cni/bin
 		ln -s "$0"/* /usr/lib/cni/tuning /opt/cni/bin
@@ -105,20 +105,20 @@ func startCNIFollower(b *testing.B) *composeBed {
 }
 
 // startDockerFollower forms a cluster of three machines with Docker, and returns a follower.
-func startDockerFollower(b *testing.B) *dockerBed {
-	in := newInternet(b)
+func startDockerFollower(b *testing.B) *node {
+	in := newLab(b)
 	site := in.newSite(10)
-	var beds []*dockerBed
+	var beds []*node
 	var nodes []*node
 	for i := range 3 {
-		bed := in.newDockerBedOf(newDockerdOf(b, newDocker), nodeOptions{}, func(m *machine) *machine { return m.atSite(site, 11+i) })
+		bed := in.newNode(nodeOptions{docker: newDocker}).atSite(site, 11+i)
 		if i == 0 {
 			bed.initCluster()
 		} else {
 			bed.startAgent()
-			bed.machine.joinAt(beds[0].machine, site.prefix+".11")
+			bed.joinAt(beds[0], site.prefix+".11")
 		}
-		beds, nodes = append(beds, bed), append(nodes, bed.node)
+		beds, nodes = append(beds, bed), append(nodes, bed)
 	}
 	_, followers := leaderIn(b, nodes, nodes[0])
 	return beds[slices.Index(nodes, followers[0])]

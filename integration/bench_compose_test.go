@@ -10,7 +10,7 @@ import (
 
 // benchCompose measures `up -d` of a new project with ten services, in turns with nerdctl's bridge.
 func benchCompose(b *testing.B, t *table) {
-	bed := newComposeBed(startNode(b, withCompose(b, nodeOptions{})))
+	bed := startNode(b, nodeOptions{nerdctl: true})
 	file := composeServer + "services:\n"
 	for i := range 10 {
 		file += fmt.Sprintf("  service%d: {<<: *server}\n", i)

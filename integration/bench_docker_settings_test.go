@@ -37,7 +37,7 @@ done
 
 // apply configures all machines that are measured under the setting.
 func (s hostSetting) apply(b *testing.B, m dockerMachines) {
-	beds := slices.Concat(m.stellar[:], m.swarm[:], []*dockerBed{m.plain, m.twin})
+	beds := slices.Concat(m.stellar[:], m.swarm[:], []*node{m.plain, m.twin})
 	if s.allSetups {
 		beds = slices.Concat(beds, m.fast[:], m.encrypted[:], m.wireGuard[:])
 	}

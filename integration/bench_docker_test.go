@@ -15,13 +15,13 @@ import (
 
 // dockerMachines are the machines of one version of Docker. They share one unlimited link, so that the CPU is the limit.
 type dockerMachines struct {
-	stellar, fast [2]*dockerBed // two clusters: without and with the fast path
-	encrypted     [2]*dockerBed // a cluster that always uses the tunnel
-	swarm         [2]*dockerBed // without an agent
-	wireGuard     [2]*dockerBed // without an agent
-	plain         *dockerBed    // without an agent
-	twin          *dockerBed    // without an agent, but with as many networks and containers as stellar[0]
-	device        guest         // a host without Docker and without rules
+	stellar, fast [2]*node // two clusters: without and with the fast path
+	encrypted     [2]*node // a cluster that always uses the tunnel
+	swarm         [2]*node // without an agent
+	wireGuard     [2]*node // without an agent
+	plain         *node    // without an agent
+	twin          *node    // without an agent, but with as many networks and containers as stellar[0]
+	device        guest    // a host without Docker and without rules
 }
 
 // dockerVersions lists the measured versions of Docker, each with the host settings under which its traffic is measured.
@@ -76,29 +76,29 @@ func BenchmarkDockerTraffic(b *testing.B) {
 }
 
 func startDockerMachines(b *testing.B, packages string) (m dockerMachines) {
-	in := newInternet(b)
+	in := newLab(b)
 	site, host := in.newSite(10), 10
 	// A real switch costs the machines nothing, so this one tracks no connections.
 	site.router.Run(b, "sysctl", "-qew", "net.bridge.bridge-nf-call-iptables=0")
-	add := func(config string) *dockerBed {
+	add := func(config string) *node {
 		host++
-		return in.newDockerBedOf(newDockerdOf(b, packages), nodeOptions{config: config}, func(m *machine) *machine { return m.atSite(site, host) })
+		return in.newNode(nodeOptions{docker: packages, config: config}).atSite(site, host)
 	}
-	cluster := func(config string) [2]*dockerBed {
+	cluster := func(config string) [2]*node {
 		first := add(config)
 		address := fmt.Sprintf("%s.%d", site.prefix, host)
 		second := add(config)
 		first.initCluster()
 		second.startAgent()
-		second.machine.joinAt(first.machine, address)
-		return [2]*dockerBed{first, second}
+		second.joinAt(first, address)
+		return [2]*node{first, second}
 	}
 	return dockerMachines{
 		stellar:   cluster(""),
 		fast:      cluster(fastPathConfig),
 		encrypted: cluster(""),
-		swarm:     [2]*dockerBed{add(""), add("")},
-		wireGuard: [2]*dockerBed{add(""), add("")},
+		swarm:     [2]*node{add(""), add("")},
+		wireGuard: [2]*node{add(""), add("")},
 		plain:     add(""),
 		twin:      add(""),
 		device:    guest{site.newDevice(100), netip.MustParseAddr(site.prefix + ".100")},
@@ -107,9 +107,9 @@ func startDockerMachines(b *testing.B, packages string) (m dockerMachines) {
 
 // dockerLookups measures how long a container waits for the address of another on its bridge, with a new socket for each query as in libc.
 // It uses the containers of startSides.
-func dockerLookups(b *testing.B, t *table, with, without *dockerBed) {
+func dockerLookups(b *testing.B, t *table, with, without *node) {
 	var sides []func() float64
-	for _, bed := range []*dockerBed{with, without} {
+	for _, bed := range []*node{with, without} {
 		pid, err := strconv.Atoi(bed.docker("inspect", "-f", "{{.State.Pid}}", "client"))
 		if err != nil {
 			b.Fatal(err)

@@ -103,7 +103,7 @@ func (g sideGroup) measure(b *testing.B, t *table, rowPrefix string) {
 // uses the addresses that DNS would return:
 //   - The server on the same machine is reached at its Docker-assigned address.
 //   - The server on the other machine is reached at its Stellar-assigned address.
-func stellarMesh(b *testing.B, beds [2]*dockerBed) paths {
+func stellarMesh(b *testing.B, beds [2]*node) paths {
 	beds[0].cli("network", "create", meshNetwork, "--docker")
 	for _, bed := range beds {
 		bed.eventually("Docker has the network", func() error { _, err := bed.daemon.do("network", "inspect", meshNetwork); return err })
@@ -112,14 +112,14 @@ func stellarMesh(b *testing.B, beds [2]*dockerBed) paths {
 	beds[0].awaitLease("client")
 	beds[0].awaitLease("near")
 	far.addr = beds[1].awaitLease("far")
-	beds[0].takes("direct", beds[1].node)
-	beds[1].takes("direct", beds[0].node)
+	beds[0].takes("direct", beds[1])
+	beds[1].takes("direct", beds[0])
 	return paths{client.to(near), client.to(far)}
 }
 
 // connectedBridges starts a client and a server in ordinary Docker networks of two machines, and then connects these
 // networks. It returns the containers as the pair to measure across machines.
-func connectedBridges(b *testing.B, beds [2]*dockerBed) paths {
+func connectedBridges(b *testing.B, beds [2]*node) paths {
 	var guests [2]guest
 	for i, name := range []string{"connected-client", "connected-far"} {
 		beds[i].docker("network", "create", connectedNetwork)
@@ -133,14 +133,14 @@ func connectedBridges(b *testing.B, beds [2]*dockerBed) paths {
 
 // plainBridge starts a client and a server, whose names begin with prefix, in a new Docker bridge network. It returns
 // them as the pair to measure within one machine.
-func plainBridge(b *testing.B, bed *dockerBed, network, prefix string) paths {
+func plainBridge(b *testing.B, bed *node, network, prefix string) paths {
 	bed.docker("network", "create", network)
 	return paths{0: bed.startGuest(b, network, prefix+"client").to(bed.startGuest(b, network, prefix+"near"))}
 }
 
 // startTwinNetworks gives a machine without Stellar the Docker networks and containers that the first of Stellar's
 // machines has. Docker's own rules grow with both, and a routed packet passes most of those rules.
-func startTwinNetworks(b *testing.B, bed *dockerBed) {
+func startTwinNetworks(b *testing.B, bed *node) {
 	plainBridge(b, bed, meshNetwork, "")
 	plainBridge(b, bed, unrelatedNetwork, "unrelated-")
 	bed.docker("network", "create", connectedNetwork)
@@ -149,14 +149,14 @@ func startTwinNetworks(b *testing.B, bed *dockerBed) {
 
 // publishedPort starts a container that publishes the measured port in an existing network. It returns the pair for a
 // device's calls to that port, and the pair for the container's calls to the device.
-func publishedPort(b *testing.B, bed *dockerBed, network string, device guest) (published, egress paths) {
+func publishedPort(b *testing.B, bed *node, network string, device guest) (published, egress paths) {
 	port := fmt.Sprintf("%d:%[1]d", flowPort)
 	container := bed.startGuest(b, network, "published", "-p", port+"/tcp", "-p", port+"/udp")
 	return paths{1: flow{device.ns, container.ns, bed.uplinkAddress()}}, paths{1: container.to(device)}
 }
 
 // uplinkAddress returns the machine's IPv4 address on its link.
-func (b *dockerBed) uplinkAddress() netip.Addr {
+func (b *node) uplinkAddress() netip.Addr {
 	b.t.Helper()
 	fields := strings.Fields(b.host.Run(b.t, "ip", "-4", "-brief", "address", "show", "dev", "eth0"))
 	return netip.MustParsePrefix(fields[len(fields)-1]).Addr()
@@ -164,7 +164,7 @@ func (b *dockerBed) uplinkAddress() netip.Addr {
 
 // swarmOverlay joins two machines into a Swarm with an attachable overlay network. It starts a client on one machine
 // and a server on the other, and returns them as the pair to measure across machines.
-func swarmOverlay(b *testing.B, beds [2]*dockerBed) paths {
+func swarmOverlay(b *testing.B, beds [2]*node) paths {
 	manager, worker := beds[0], beds[1]
 	manager.docker("swarm", "init", "--advertise-addr", "eth0")
 	address := manager.docker("info", "-f", "{{.Swarm.NodeAddr}}")
@@ -176,7 +176,7 @@ func swarmOverlay(b *testing.B, beds [2]*dockerBed) paths {
 }
 
 // awaitPing waits until a container reaches an address.
-func (b *dockerBed) awaitPing(name string, addr netip.Addr) {
+func (b *node) awaitPing(name string, addr netip.Addr) {
 	b.t.Helper()
 	b.eventually(fmt.Sprint(name, " reaches ", addr), func() error {
 		_, err := b.daemon.do("exec", name, "ping", "-c", "1", "-W", "1", addr.String())
@@ -185,7 +185,7 @@ func (b *dockerBed) awaitPing(name string, addr netip.Addr) {
 }
 
 // startGuest starts a container in a Docker network, and returns its namespace and the address that Docker has given it.
-func (b *dockerBed) startGuest(t *testing.B, network, name string, flags ...string) guest {
+func (b *node) startGuest(t *testing.B, network, name string, flags ...string) guest {
 	t.Helper()
 	b.docker(slices.Concat([]string{"run", "-d", "--name", name, "--network", network}, flags, []string{testx.BusyboxName, "sleep", "infinity"})...)
 	ns, err := os.Open(fmt.Sprintf("/proc/%s/ns/net", b.docker("inspect", "-f", "{{.State.Pid}}", name)))
@@ -198,7 +198,7 @@ func (b *dockerBed) startGuest(t *testing.B, network, name string, flags ...stri
 }
 
 // awaitLease returns the address at which other machines reach a container.
-func (b *dockerBed) awaitLease(name string) (lease netip.Addr) {
+func (b *node) awaitLease(name string) (lease netip.Addr) {
 	b.t.Helper()
 	b.eventually(name+" is attached", func() error {
 		endpoints := b.endpointsOf(name)

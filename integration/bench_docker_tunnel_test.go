@@ -16,9 +16,9 @@ import (
 const bareWireGuardPort, bareWireGuardMTU = 51820, 1420
 
 // connectedByTunnel is like connectedBridges, but makes the two machines use the tunnel although they share a link.
-func connectedByTunnel(b *testing.B, beds [2]*dockerBed) paths {
+func connectedByTunnel(b *testing.B, beds [2]*node) paths {
 	beds[0].cli("cluster", "set", "encrypt=always", "--yes")
-	awaitTunnels([]*node{beds[0].node, beds[1].node})
+	awaitTunnels([]*node{beds[0], beds[1]})
 	return connectedBridges(b, beds)
 }
 
@@ -26,13 +26,13 @@ func connectedByTunnel(b *testing.B, beds [2]*dockerBed) paths {
 // Stellar. It starts a client on one machine and a server on the other, and returns them as the pair to measure across machines.
 //
 // The tunnel's packets take the shortest way through iptables: they are not masqueraded, and the first rules accept them.
-func bareWireGuard(b *testing.B, beds [2]*dockerBed) paths {
+func bareWireGuard(b *testing.B, beds [2]*node) paths {
 	subnets := [2]netip.Prefix{netip.MustParsePrefix("10.79.1.0/24"), netip.MustParsePrefix("10.79.2.0/24")}
 	keys := [2]wgtypes.Key{newWireGuardKey(b), newWireGuardKey(b)}
 	var guests [2]guest
 	for i, bed := range beds {
 		other := 1 - i
-		bed.machine.startWireGuard(keys[i], wgtypes.PeerConfig{
+		bed.startWireGuard(keys[i], wgtypes.PeerConfig{
 			PublicKey:  keys[other].PublicKey(),
 			Endpoint:   net.UDPAddrFromAddrPort(netip.AddrPortFrom(beds[other].uplinkAddress(), bareWireGuardPort)),
 			AllowedIPs: []net.IPNet{{IP: subnets[other].Addr().AsSlice(), Mask: net.CIDRMask(subnets[other].Bits(), 32)}},
@@ -44,7 +44,7 @@ func bareWireGuard(b *testing.B, beds [2]*dockerBed) paths {
 		bed.host.Run(b, "sh", "-ec", fmt.Sprintf(`ip route add %[2]s dev %[1]s
 			iptables -I DOCKER-USER -i %[1]s -j ACCEPT
 			iptables -I DOCKER-USER -o %[1]s -j ACCEPT
-			if iptables -t raw -S | grep -q DROP; then iptables -t raw -I PREROUTING -i %[1]s -j ACCEPT; fi`, bed.machine.wgName, subnets[other]))
+			if iptables -t raw -S | grep -q DROP; then iptables -t raw -I PREROUTING -i %[1]s -j ACCEPT; fi`, bed.wgName, subnets[other]))
 	}
 	beds[0].awaitPing("guest", guests[1].addr)
 	return paths{1: guests[0].to(guests[1])}
@@ -59,7 +59,7 @@ func newWireGuardKey(b *testing.B) wgtypes.Key {
 }
 
 // startWireGuard configures the WireGuard interface of a machine that has no agent.
-func (m *machine) startWireGuard(key wgtypes.Key, peer wgtypes.PeerConfig) {
+func (m *node) startWireGuard(key wgtypes.Key, peer wgtypes.PeerConfig) {
 	m.t.Helper()
 	if _, err := m.host.Output("ip", "link", "show", m.wgName); err != nil { // Only a device in user space exists already.
 		m.host.Run(m.t, "ip", "link", "add", m.wgName, "type", "wireguard")

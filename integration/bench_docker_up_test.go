@@ -12,7 +12,7 @@ const upServices = 10
 
 // dockerUp measures `up -d` of a project with ten services: `stellar compose up`, and a plain `docker compose up` in a
 // connected network and on a machine without Stellar.
-func dockerUp(b *testing.B, t *table, with, without *dockerBed) {
+func dockerUp(b *testing.B, t *table, with, without *node) {
 	file := composeServer + "services:\n"
 	for i := range upServices {
 		file += fmt.Sprintf("  service%d: {<<: *server}\n", i)

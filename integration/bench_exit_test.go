@@ -10,8 +10,8 @@ import (
 // benchExit compares TCP from a container at home through the exit to a machine on the internet with TCP from the same
 // container through the bare tunnel, which ends at the server. It measures with and without a limit on the home's line.
 func benchExit(b *testing.B, t *table) {
-	in := newInternet(b)
-	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(b)
+	server, home := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	recipient := in.newVisitor(77)
 	server.startAgent()
 	server.cli("cluster", "init", "--yes")

@@ -10,9 +10,9 @@ import (
 // benchExternal compares TCP to an external service with TCP to a container of the same node. The client is a container
 // of the server, and the tunnel between the two nodes has no rate limit.
 func benchExternal(b *testing.B, t *table) {
-	in := newInternet(b)
+	in := newLab(b)
 	site := in.newSite(10)
-	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(site, 12)
+	server, home := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atSite(site, 12)
 	device := site.newDevice(50)
 	server.startAgent()
 	server.cli("cluster", "init", "--yes")
@@ -22,7 +22,7 @@ func benchExternal(b *testing.B, t *table) {
 	container := home.start("app").Address
 	server.awaitPacket("proxy", container)
 
-	enter := func(m *machine, id string) []string {
+	enter := func(m *node, id string) []string {
 		return []string{"nsenter", "-t", strconv.Itoa(m.pidOf(id)), "-n"}
 	}
 	hears(b, home.host, enter(home, "app")...)

@@ -34,8 +34,8 @@ listen flow
 // benchForward compares a forwarded port with HAProxy on the same server, and with the tunnel that both use.
 func benchForward(b *testing.B, t *table) {
 	need.Programs(b, "haproxy")
-	in := newInternet(b)
-	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(b)
+	server, home := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	client := in.newVisitor(77)
 	server.startAgent()
 	server.cli("cluster", "init", "--yes")

@@ -90,12 +90,12 @@ func (d *dockerd) settle() {
 }
 
 // startIdleDocker returns a node and a machine without Stellar, which both run the same compose project.
-func startIdleDocker(b *testing.B) (with, without *dockerBed) {
+func startIdleDocker(b *testing.B) (with, without *node) {
 	b.Helper()
-	in := newInternet(b)
+	in := newLab(b)
 	site := in.newSite(10)
-	with = in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(site, 11) })
-	without = in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(site, 12) })
+	with = in.newNode(nodeOptions{docker: debianDocker}).atSite(site, 11)
+	without = in.newNode(nodeOptions{docker: debianDocker}).atSite(site, 12)
 	with.startAgent()
 	with.cli("cluster", "init", "--network", "auto")
 	with.awaitReady()
@@ -117,7 +117,7 @@ func startIdleDocker(b *testing.B) (with, without *dockerBed) {
 }
 
 // daemonPIDs are those of the machine's dockerd and containerd.
-func (b *dockerBed) daemonPIDs() []int { return []int{b.daemon.cmd.Process.Pid, b.containerd.PID()} }
+func (b *node) daemonPIDs() []int { return []int{b.daemon.cmd.Process.Pid, b.containerd.PID()} }
 
 // startIdleNodes returns a realistic node, and the server and the home machine of a small cluster. Their
 // containers are containerd's.
@@ -139,8 +139,8 @@ func startIdleNodes(b *testing.B, build string) []*node {
 		large.await(r.ID, "attached")
 	}
 
-	in := newInternet(b)
-	server, home := in.newMachine(nodeOptions{build: build}).atPublic(1), in.newMachine(nodeOptions{build: build}).atSite(in.newSite(10), 12)
+	in := newLab(b)
+	server, home := in.newNode(nodeOptions{build: build}).atPublic(1), in.newNode(nodeOptions{build: build}).atSite(in.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()
@@ -149,7 +149,7 @@ func startIdleNodes(b *testing.B, build string) []*node {
 		server.start(fmt.Sprint("server", i))
 		home.start(fmt.Sprint("home", i))
 	}
-	return []*node{large, server.node, home.node}
+	return []*node{large, server, home}
 }
 
 // pids are those of the node's agent and DNS server.

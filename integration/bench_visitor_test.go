@@ -32,7 +32,7 @@ const (
 // benchVisitor measures what a visitor gets from a site at home: through a forwarded port, through bare WireGuard, and through
 // `ssh -R`. All three share one home's internet connection, and take turns.
 func benchVisitor(b *testing.B, t *table) {
-	in := newInternet(b)
+	in := newLab(b)
 	site, client := in.newSite(10), in.newVisitor(77)
 	sides := []string{"a forwarded port", "bare WireGuard", "ssh -R"}
 	addresses := append([]string{publishByStellar(b, site)}, publishByHand(b, site)...)
@@ -58,7 +58,7 @@ func benchVisitor(b *testing.B, t *table) {
 
 // publishByStellar serves the site in a container at home, and returns the address of its forwarded port.
 func publishByStellar(b *testing.B, site *lanSite) (address string) {
-	server, home := site.internet.newMachine(nodeOptions{}).atPublic(1), site.internet.newMachine(nodeOptions{}).atSite(site, 12)
+	server, home := site.internet.newNode(nodeOptions{}).atPublic(1), site.internet.newNode(nodeOptions{}).atSite(site, 12)
 	server.startAgent()
 	server.cli("cluster", "init", "--yes")
 	home.startAgent()
@@ -72,7 +72,7 @@ func publishByStellar(b *testing.B, site *lanSite) (address string) {
 // publishByHand serves the site on a machine at home without Stellar. It returns two addresses of a second server: one that
 // DNAT leads into a WireGuard tunnel, and one that `ssh -R` has opened.
 func publishByHand(b *testing.B, site *lanSite) (addresses []string) {
-	server, home := site.internet.newMachine(nodeOptions{}).atPublic(2), site.internet.newMachine(nodeOptions{}).atSite(site, 13)
+	server, home := site.internet.newNode(nodeOptions{}).atPublic(2), site.internet.newNode(nodeOptions{}).atSite(site, 13)
 	if err := home.host.Do(func() error { return serveSite(b) }); err != nil {
 		b.Fatal(err)
 	}

@@ -42,8 +42,8 @@ type brokenBed struct {
 	changes []hostChange
 
 	// Only the Docker bed has these.
-	docker   map[string]*dockerBed // by node
-	workDirs map[string]string     // by node
+	docker   map[string]*node  // by node
+	workDirs map[string]string // by node
 	home     *lanSite
 }
 

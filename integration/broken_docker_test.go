@@ -48,7 +48,7 @@ printf 'MACHINE=%s\nCOMPOSE_PROFILES=%s\n' "$MACHINE" "$MACHINE" >.env`
 
 // traefikScript returns the command `start-traefik [docker]`. It starts Traefik in the network edge, on that network's discovery
 // socket, or else on Docker's own socket.
-func traefikScript(t *testing.T, m *dockerBed) string {
+func traefikScript(t *testing.T, m *node) string {
 	choice := "socket=" + m.discoverySocket("edge") + `; [ "${1-}" != docker ] || socket=` + m.daemon.socket() + "\n"
 	mounts := append(traefikMounts(t), "$socket:/docker.sock:ro")
 	return choice + "exec docker run -d --name traefik --stop-signal KILL --network edge -v " + strings.Join(mounts, " -v ") + " " + testx.BusyboxName +
@@ -71,20 +71,20 @@ func newBrokenDockerBed(t *testing.T, s broken.Setup) *brokenBed {
 	pair := newPlainDockerPair(t, version, nil)
 	b := emptyBrokenBed(t, pair.in.lan)
 	b.home = pair.site
-	b.docker = map[string]*dockerBed{"a": pair.server, "b": pair.home}
+	b.docker = map[string]*node{"a": pair.server, "b": pair.home}
 	for name, m := range b.docker {
 		m.mayLog = "level=ERROR"
-		b.nodes[name] = m.node
+		b.nodes[name] = m
 		diary := m.project("diary", brokenDiary)
 		diary.write(".env", "MACHINE="+name)
 		b.workDirs[name] = diary.path
-		b.install(m.node, "stellar", binary)
-		b.install(m.node, "serve", b.script(serveScript))
-		b.install(m.node, "place", b.script(placeScript))
-		b.install(m.node, "start-traefik", b.script(traefikScript(t, m)))
+		b.install(m, "stellar", binary)
+		b.install(m, "serve", b.script(serveScript))
+		b.install(m, "place", b.script(placeScript))
+		b.install(m, "start-traefik", b.script(traefikScript(t, m)))
 	}
-	b.installFirewalls(pair.server.node, "ufw")
-	b.install(pair.server.node, "ufw-docker", b.script(ufwDockerScript(b.firewalls["a"])))
+	b.installFirewalls(pair.server, "ufw")
+	b.install(pair.server, "ufw-docker", b.script(ufwDockerScript(b.firewalls["a"])))
 	b.lan.Outside.Run(t, "ip", "address", "add", outsideIPv4+"/32", "dev", "lo")
 	b.addStranger(strangerIPv4, map[string]string{"172.16.0.0/12": "192.0.2.1"})
 	b.listen(stranger, 80)

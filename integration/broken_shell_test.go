@@ -46,7 +46,7 @@ func (b *brokenBed) installFirewalls(n *node, kind string) {
 	if kind == firewalld2 {
 		newer = []string{firewalld2}
 	}
-	f := (&machine{node: n}).installFirewalls(newer...)
+	f := n.installFirewalls(newer...)
 	for _, program := range []string{"/usr/sbin/ufw", "/usr/bin/firewall-cmd", "/usr/sbin/netfilter-persistent"} {
 		b.install(n, filepath.Base(program), b.script("exec nsenter "+strings.Join(f.enter(program), " ")+` "$@"`))
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // awaitFence waits until the agent has ended as a duplicate, and returns the end of its log.
-func (m *machine) awaitFence() string {
+func (m *node) awaitFence() string {
 	m.t.Helper()
 	m.eventuallyAfter(time.Minute, "the agent ends", func() error {
 		if len(m.ended) == 0 {
@@ -26,9 +26,9 @@ func (m *machine) awaitFence() string {
 
 // fenceClone boots a clone of the machine on its LAN, with the machine's address number host. Other nodes then reach only
 // one copy at a time. fenceClone restarts the machine's agent, and returns the clone when that is fenced.
-func (m *machine) fenceClone(site *lanSite, host int) *machine {
+func (m *node) fenceClone(site *lanSite, host int) *node {
 	m.t.Helper()
-	clone := m.internet.newMachine(nodeOptions{})
+	clone := m.lab.newNode(nodeOptions{})
 	if err := m.stopAgent(syscall.SIGTERM); err != nil {
 		m.t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func (m *machine) fenceClone(site *lanSite, host int) *machine {
 	clone.atSite(site, host) // before the clone takes the name, from which its MAC address derives
 	clone.name, clone.mayLog = m.name, m.mayLog
 	clone.host.Run(m.t, "cp", "-a", filepath.Join(data, "data"), clone.dir)
-	for _, each := range []*machine{m, clone} {
+	for _, each := range []*node{m, clone} {
 		// The kernel's own ARP requests would make the copies alternate too, but only after up to a minute.
 		each.host.Run(m.t, "sysctl", "-qw", "net.ipv4.neigh.eth0.base_reachable_time_ms=3600000")
 	}
@@ -53,7 +53,7 @@ func (m *machine) fenceClone(site *lanSite, host int) *machine {
 
 // outlivesClone checks that a member goes on working after its clone is fenced, that the clone stays fenced, and that the
 // message's fix turns the clone into a new node.
-func (m *machine) outlivesClone(site *lanSite, host int, server *machine, serverAddress string) {
+func (m *node) outlivesClone(site *lanSite, host int, server *node, serverAddress string) {
 	m.t.Helper()
 	clone := m.fenceClone(site, host)
 	server.leased(m.serve("after-fence"))

@@ -17,12 +17,12 @@ import (
 // backup, without an agent, wins over the first. Running containers follow the backup's IPv6 prefix.
 func TestRestoreAtAnotherAddress(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, public := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
-	hidden := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	server, public := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atPublic(2)
+	hidden := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
-	for _, m := range []*machine{public, hidden} {
+	for _, m := range []*node{public, hidden} {
 		m.startAgent()
 		m.joinAt(server, "192.0.2.1")
 	}
@@ -35,7 +35,7 @@ func TestRestoreAtAnotherAddress(t *testing.T) {
 	server.cli("cluster", "set", "ipv6-prefix=fd00:b::/96")
 	hidden.awaitIPv6("app", strings.Replace(mappedAddr(app.Address), "fd00:a:", "fd00:b:", 1))
 
-	first := in.newMachine(nodeOptions{}).atPublic(4)
+	first := in.newNode(nodeOptions{}).atPublic(4)
 	first.startAgent()
 	first.refuses(2, "server a at 192.0.2.1:9640 still runs", "cluster", "restore", file)
 	server.powerOff()
@@ -52,13 +52,13 @@ func TestRestoreAtAnotherAddress(t *testing.T) {
 	server.powerOn()
 	server.awaitStatus("restored from a backup on another machine")
 	first.cli("network", "create", "after")
-	sameState(t, []*node{first.node, public.node, hidden.node})
+	sameState(t, []*node{first, public, hidden})
 	server.powerOff()
 
 	// Only the node behind the NAT tells of the first restore's generation.
 	first.powerOff()
 	public.powerOff()
-	second := in.newMachine(nodeOptions{}).atPublic(4)
+	second := in.newNode(nodeOptions{}).atPublic(4)
 	if out, err := second.offline("cluster", "restore", file); err != nil || !strings.Contains(out, "start the agent") {
 		t.Fatalf("without an agent: %v\n%s", err, out)
 	}
@@ -69,7 +69,7 @@ func TestRestoreAtAnotherAddress(t *testing.T) {
 	if g := second.generation(); g != 3 {
 		t.Errorf("generation %d, want 3", g)
 	}
-	sameState(t, []*node{second.node, public.node, hidden.node})
+	sameState(t, []*node{second, public, hidden})
 	fresh := second.serve("new")
 	second.awaitPacket("new", web.Address)
 	hidden.awaitPacket("app", web.Address)
@@ -91,8 +91,8 @@ func TestRestoreAtAnotherAddress(t *testing.T) {
 // TestBackupOnAFullDisk: both commands fail with one error, and what was there stays.
 func TestBackupOnAFullDisk(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, fresh := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
+	in := newLab(t)
+	server, fresh := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atPublic(2)
 	server.startAgent("--init")
 	server.awaitReady()
 	smallDisk := func(dir string) {
@@ -155,10 +155,10 @@ func namesIn(t *testing.T, dir string) (names []string) {
 // So its replica stays empty, and it must be fenced nevertheless.
 func TestRestoreFencesVoterWithoutSnapshot(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	var voters []*machine
+	in := newLab(t)
+	var voters []*node
 	for host := 1; host <= 3; host++ {
-		voters = append(voters, in.newMachine(nodeOptions{}).atPublic(host))
+		voters = append(voters, in.newNode(nodeOptions{}).atPublic(host))
 	}
 	voters[0].startAgent("--init")
 	voters[0].awaitReady()
@@ -166,7 +166,7 @@ func TestRestoreFencesVoterWithoutSnapshot(t *testing.T) {
 		m.startAgent()
 		m.joinAt(voters[0], "192.0.2.1")
 	}
-	awaitVoters(t, []*node{voters[0].node, voters[1].node, voters[2].node})
+	awaitVoters(t, []*node{voters[0], voters[1], voters[2]})
 	original := voters[0]
 	file := original.backup()
 	for _, m := range voters {
@@ -175,7 +175,7 @@ func TestRestoreFencesVoterWithoutSnapshot(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(original.dir, "data", "raft", "snapshots")); err != nil {
 		t.Fatal(err)
 	}
-	restored := in.newMachine(nodeOptions{}).atPublic(4)
+	restored := in.newNode(nodeOptions{}).atPublic(4)
 	restored.startAgent()
 	restored.cli("cluster", "restore", file, "--wait", "1s")
 	original.powerOn()

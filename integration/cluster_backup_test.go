@@ -36,7 +36,7 @@ func (n *node) awaitRestored() {
 
 // restoredHome is a home with two machines behind a NAT, whose server was restored from a backup.
 type restoredHome struct {
-	server, b, c *machine
+	server, b, c *node
 	backup       string            // the file, which does not know c
 	addresses    map[string]string // of the containers "one" on b and "two" on c
 	took         time.Duration     // from the command until the containers had names and routes everywhere
@@ -46,10 +46,10 @@ type restoredHome struct {
 // a fresh machine at the same address.
 func restoreLostServer(t testing.TB) restoredHome {
 	t.Helper()
-	in := newInternet(t)
+	in := newLab(t)
 	home := in.newSite(10)
-	server := in.newMachine(nodeOptions{}).atPublic(1)
-	b, c := in.newMachine(nodeOptions{}).atSite(home, 12), in.newMachine(nodeOptions{}).atSite(home, 13)
+	server := in.newNode(nodeOptions{}).atPublic(1)
+	b, c := in.newNode(nodeOptions{}).atSite(home, 12), in.newNode(nodeOptions{}).atSite(home, 13)
 	server.startAgent("--init")
 	server.awaitReady()
 	b.startAgent()
@@ -71,13 +71,13 @@ func restoreLostServer(t testing.TB) restoredHome {
 	c.startAgent()
 	c.joinAt(server, "192.0.2.1")
 	addresses["two"] = c.serve("two", "hostname", "two").Address
-	b.takes("direct", c.node)
-	c.takes("direct", b.node)
+	b.takes("direct", c)
+	c.takes("direct", b)
 	b.awaitPacket("one", addresses["two"])
 	lost := b.pinging("one", addresses["two"])
 	server.powerOff()
 
-	fresh := in.newMachine(nodeOptions{}).atPublic(1)
+	fresh := in.newNode(nodeOptions{}).atPublic(1)
 	fresh.startAgent()
 	began := time.Now()
 	fresh.cli("cluster", "restore", file, "--wait", "0s")
@@ -90,7 +90,7 @@ func restoreLostServer(t testing.TB) restoredHome {
 		return nil
 	})
 	addresses["three"] = fresh.serve("three", "hostname", "three").Address
-	for id, m := range map[string]*machine{"one": b, "two": c, "three": fresh} {
+	for id, m := range map[string]*node{"one": b, "two": c, "three": fresh} {
 		resolver := m.asker(id)
 		for name, address := range addresses {
 			resolver.becomes(name+".default.stellar.internal", address)
@@ -100,12 +100,12 @@ func restoreLostServer(t testing.TB) restoredHome {
 	took := time.Since(began)
 
 	// The backup has the lease and the name of a container that was lost with the server.
-	for id, m := range map[string]*machine{"one": b, "three": fresh} {
+	for id, m := range map[string]*node{"one": b, "three": fresh} {
 		m.asker(id).becomes("gone.default.stellar.internal")
 	}
 	fresh.awaitRestored()
 	wantNoLoss(t, "between survivors on a direct path", lost)
-	laptop.reaches(fresh.node, addresses["two"])
+	laptop.reaches(fresh, addresses["two"])
 	if out := fresh.cli("node", "ls", "-o", "name"); out != "a\nb\nc\n" {
 		t.Errorf("members:\n%s", out)
 	}
@@ -116,15 +116,15 @@ func restoreLostServer(t testing.TB) restoredHome {
 // restoreAfterMove moves the cluster to another server, so that the backup's node is removed. That server is lost too,
 // and the old backup is restored on a machine that can dial no survivor.
 func (h restoredHome) restoreAfterMove() {
-	in, b, c := h.server.internet, h.b, h.c
-	next, last := in.newMachine(nodeOptions{}).atPublic(4), in.newMachine(nodeOptions{}).atPublic(5)
+	in, b, c := h.server.lab, h.b, h.c
+	next, last := in.newNode(nodeOptions{}).atPublic(4), in.newNode(nodeOptions{}).atPublic(5)
 	next.startAgent()
 	next.joinAt(h.server, "192.0.2.1")
 	h.server.cli("cluster", "leave", "--force", "--yes")
-	for _, m := range []*machine{b, c} {
+	for _, m := range []*node{b, c} {
 		m.awaitStatus("follows " + next.name)
 	}
-	sameState(in.t, []*node{next.node, b.node, c.node})
+	sameState(in.t, []*node{next, b, c})
 	h.server.powerOff() // Otherwise it reports its own removal.
 	lost := b.pinging("one", h.addresses["two"])
 
@@ -143,7 +143,7 @@ func (h restoredHome) restoreAfterMove() {
 	c.awaitStatus("follows a")
 	last.cli("cluster", "end-reclaim", "--yes")
 	last.awaitRestored()
-	sameState(in.t, []*node{last.node, b.node, c.node})
+	sameState(in.t, []*node{last, b, c})
 	if out := last.cli("node", "ls", "-o", "name"); out != "a\nb\nc\n" {
 		in.t.Errorf("members:\n%s", out)
 	}

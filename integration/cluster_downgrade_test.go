@@ -11,7 +11,7 @@ import (
 func TestGoingBack(t *testing.T) {
 	j := newJourney(t)
 	old := nodeOptions{build: lastRelease.build(t)}
-	server, home := j.newMachine(old).atPublic(1), j.newMachine(nodeOptions{}).atSite(j.newSite(10), 12)
+	server, home := j.newNode(old).atPublic(1), j.newNode(nodeOptions{}).atSite(j.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()

@@ -14,8 +14,8 @@ import (
 // meanwhile. Both bring all of it back, and their containers keep addresses and names.
 func TestRecoveryKeepsHoldings(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	a, b, c := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	a, b, c := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atPublic(2), in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	a.startAgent("--init")
 	a.awaitReady()
 	a.cli("network", "create", "staging")
@@ -23,14 +23,14 @@ func TestRecoveryKeepsHoldings(t *testing.T) {
 	a.eventually("a client is added", func() error { _, err := a.run("client", "add", "lost"); return err })
 	recoverFromCopy := a.copyData()
 	b.startAgent()
-	b.join(a.node, a.token("--role", "node"))
+	b.join(a, a.token("--role", "node"))
 	c.startAgent()
 	c.joinAt(a, "192.0.2.1")
 	a.cli("client", "rm", "lost", "--yes")
 	a.cli("network", "deny", "staging", "default")
 	a.cli("network", "create", "late")
-	running := map[*machine][]endpoint{}
-	for _, m := range []*machine{b, c} {
+	running := map[*node][]endpoint{}
+	for _, m := range []*node{b, c} {
 		for _, network := range []string{"default", "staging", "late"} {
 			running[m] = append(running[m], m.in(network, m.name+"-"+network))
 		}

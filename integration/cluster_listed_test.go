@@ -24,9 +24,9 @@ import (
 const sharedSecret = "6f1d3c0a9b8e47d2a5c4f0e1b7d9826354a1c0f9e8d7b6a5948372615f0e1d2c"
 
 // newListing creates a machine whose configuration has the given keys of [cluster], and a secret file that does not exist yet.
-func (j *journey) newListing(keys string) (m *machine, secretFile string) {
+func (j *journey) newListing(keys string) (m *node, secretFile string) {
 	secretFile = filepath.Join(j.t.TempDir(), "secret")
-	m = j.newMachine(nodeOptions{config: fmt.Sprintf("[cluster]\n%s\nsecret-file = %q", keys, secretFile)})
+	m = j.newNode(nodeOptions{config: fmt.Sprintf("[cluster]\n%s\nsecret-file = %q", keys, secretFile)})
 	j.machines[m.name] = m
 	return m, secretFile
 }
@@ -60,8 +60,8 @@ func (n *node) wantRole(role string) {
 func TestClusterFormsFromConfiguration(t *testing.T) {
 	j := newJourney(t)
 	site := j.newSite(10)
-	var all []*machine
-	secrets := map[*machine]string{}
+	var all []*node
+	secrets := map[*node]string{}
 	const records = "192.168.1.11 control.example.com\n192.168.1.12 control.example.com\n192.168.1.13 control.example.com\n"
 	zone := writeConfig(t, records)
 	for i := range 5 {
@@ -95,7 +95,7 @@ func TestClusterFormsFromConfiguration(t *testing.T) {
 	for _, m := range listed {
 		m.awaitReady()
 	}
-	awaitVoters(t, []*node{listed[0].node, listed[1].node, listed[2].node})
+	awaitVoters(t, []*node{listed[0], listed[1], listed[2]})
 	t.Logf("three voters %s after the last start", time.Since(lastStart).Round(10*time.Millisecond))
 
 	var early []endpoint
@@ -122,7 +122,7 @@ func TestClusterFormsFromConfiguration(t *testing.T) {
 }
 
 // namesOwnFirewall closes the port of a listed machine that waits for its cluster, and opens it as `stellar check` says.
-func (m *machine) namesOwnFirewall() {
+func (m *node) namesOwnFirewall() {
 	m.awaitStatus("does not answer")
 	wantOnly(m.t, m.checkReport(), cause.NoCluster, m.name)
 	m.host.Run(m.t, "nft", "table inet closed { chain input { type filter hook input priority 0; tcp dport 9640 drop; }; }")
@@ -138,7 +138,7 @@ func (m *machine) namesOwnFirewall() {
 }
 
 // takesOwnPlace checks that a reinstalled machine comes back by itself, with its role and its subnet.
-func takesOwnPlace(m *machine, role string) {
+func takesOwnPlace(m *node, role string) {
 	subnet := m.subnetOf(m.name)
 	for id := range strings.FieldsSeq(m.cli("ps", "-o", "name")) {
 		m.containers = append(m.containers, id) // The power failure ends them.
@@ -152,7 +152,7 @@ func takesOwnPlace(m *machine, role string) {
 }
 
 // promotesListedWorker follows the finding about a worker node that has been added to the list.
-func (j *journey) promotesListedWorker(control, worker *machine) {
+func (j *journey) promotesListedWorker(control, worker *node) {
 	subnet := control.subnetOf(worker.name)
 	worker.systemctl("restart")
 	promote := "stellar raft promote " + worker.name
@@ -181,7 +181,7 @@ func (n *node) awaitNoListFinding() {
 }
 
 // staysOutAfterReset checks that a machine which has left joins again only by a command.
-func (j *journey) staysOutAfterReset(m *machine) {
+func (j *journey) staysOutAfterReset(m *node) {
 	m.cli("cluster", "leave", "--force", "--yes")
 	const rejoin = "to join the machines in cluster.join again"
 	m.awaitStatus(rejoin)
@@ -232,7 +232,7 @@ func TestSingleListedMachine(t *testing.T) {
 func TestRebuiltControlNodes(t *testing.T) {
 	j := newJourney(t)
 	site := j.newSite(10)
-	var all []*machine
+	var all []*node
 	for i := range 4 {
 		m, secret := j.newListing("join = ['192.168.1.11', '192.168.1.12', '192.168.1.13']\nfounder = '192.168.1.11'")
 		writeSecret(t, secret, sharedSecret)
@@ -240,7 +240,7 @@ func TestRebuiltControlNodes(t *testing.T) {
 		all = append(all, m)
 	}
 	controls, worker := all[:3], all[3]
-	voters := []*node{controls[0].node, controls[1].node, controls[2].node}
+	voters := []*node{controls[0], controls[1], controls[2]}
 	worker.awaitReady()
 	awaitVoters(t, voters)
 	survivor, subnets := worker.start("survivor").Address, worker.subnets()
@@ -268,7 +268,7 @@ func TestRebuiltControlNodes(t *testing.T) {
 	}
 
 	j.follows(controls[1], "stellar cluster restore FILE --wait 1s")
-	for _, m := range []*machine{controls[0], controls[2]} {
+	for _, m := range []*node{controls[0], controls[2]} {
 		m.awaitStatus("the listed control node 192.168.1.12:9640 is in another cluster", "stellar agent reset")
 		j.follows(m, "stellar agent reset")
 	}

@@ -17,11 +17,11 @@ import (
 // network, and no command may present the old state as current.
 func TestPowerCutWithoutLeader(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
+	in := newLab(t)
 	site := in.newSite(10)
-	var all []*machine
+	var all []*node
 	for i, mode := range []string{"bridge", "bridge", "bridge", "routed", "bridge"} {
-		all = append(all, in.newMachine(nodeOptions{mode: mode}).atSite(site, 11+i))
+		all = append(all, in.newNode(nodeOptions{mode: mode}).atSite(site, 11+i))
 	}
 	first, voter, worker, follower := all[0], all[2], all[3], all[4]
 	const firstAddress = "192.168.1.11"
@@ -31,9 +31,9 @@ func TestPowerCutWithoutLeader(t *testing.T) {
 		m.startAgent()
 		m.joinAt(first, firstAddress)
 	}
-	awaitVoters(t, []*node{first.node, all[1].node, voter.node})
+	awaitVoters(t, []*node{first, all[1], voter})
 	first.cli("network", "create", "staging")
-	for m, flags := range map[*machine][]string{worker: nil, follower: {"--follow"}} {
+	for m, flags := range map[*node][]string{worker: nil, follower: {"--follow"}} {
 		m.startAgent()
 		m.cli(append([]string{"cluster", "join", firstAddress, "--token-file", writeConfig(t, first.token("--role", "node"))}, flags...)...)
 		m.awaitReady()

@@ -20,8 +20,8 @@ import (
 // dial after it was promoted, as earlier versions left it, follows a server again by itself.
 func TestPromotionIsUndone(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, b := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	server, b := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
 	b.startAgent()
@@ -29,7 +29,7 @@ func TestPromotionIsUndone(t *testing.T) {
 	web := server.serve("web", "hostname", "web")
 	b.serve("app")
 	server.refuses(7, "cannot be a server", "raft", "promote", "b")
-	if role, _ := server.roleOf(b.node); role != "follower" {
+	if role, _ := server.roleOf(b); role != "follower" {
 		t.Fatalf("after the refusal b is a %s", role)
 	}
 
@@ -37,7 +37,7 @@ func TestPromotionIsUndone(t *testing.T) {
 	if err := b.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	serverID := b.certifyAsServer(server.node)
+	serverID := b.certifyAsServer(server)
 	marker := `{"aside": "raft.followed-1", "ask": {"` + serverID + `": "192.0.2.1:9640"}}`
 	if err := os.WriteFile(filepath.Join(b.dir, "data", "return.json"), []byte(marker), 0o600); err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func TestPromotionIsUndone(t *testing.T) {
 		if s, err := b.follows(); err != nil || !s.Connected {
 			return errors.Join(err, errorText("not connected"))
 		}
-		if role, status := server.roleOf(b.node); role != "follower" || status != "ready" {
+		if role, status := server.roleOf(b); role != "follower" || status != "ready" {
 			return errorText(role + " " + status)
 		}
 		return nil
@@ -63,9 +63,9 @@ func TestPromotionIsUndone(t *testing.T) {
 // name only once it has left.
 func TestLeaveAndJoinAnother(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	first, second := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
-	m := in.newMachine(nodeOptions{}).atPublic(3)
+	in := newLab(t)
+	first, second := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atPublic(2)
+	m := in.newNode(nodeOptions{}).atPublic(3)
 	first.startAgent()
 	first.cli("cluster", "init", "--network", "10.77.0.0/16")
 	first.cli("network", "create", "oldnet")
@@ -144,7 +144,7 @@ func (n *node) certifyAsServer(signer *node) string {
 }
 
 // tunnelEndpoints returns the endpoint and the allowed addresses of each WireGuard peer.
-func (m *machine) tunnelEndpoints() (out []string) {
+func (m *node) tunnelEndpoints() (out []string) {
 	m.t.Helper()
 	err := m.host.Do(func() error {
 		wg, err := wgctrl.New()

@@ -1,5 +1,3 @@
-//go:build faults || release
-
 package integration
 
 import (
@@ -18,13 +16,13 @@ import (
 // does the same.
 func TestRolledBackControlNode(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	a, b := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
-	c, d := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12), in.newMachine(nodeOptions{}).atPublic(3)
+	in := newLab(t)
+	a, b := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atPublic(2)
+	c, d := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12), in.newNode(nodeOptions{}).atPublic(3)
 	a.startAgent("--init")
 	a.awaitReady()
 	b.startAgent()
-	b.join(a.node, a.token("--role", "node"))
+	b.join(a, a.token("--role", "node"))
 	c.startAgent()
 	c.joinAt(a, "192.0.2.1")
 	a.cli("network", "create", "secret")
@@ -37,9 +35,9 @@ func TestRolledBackControlNode(t *testing.T) {
 	a.cli("network", "deny", "default", "secret")
 	a.cli("client", "rm", "stolen", "--yes")
 	d.startAgent()
-	d.join(a.node, a.token("--role", "node"))
+	d.join(a, a.token("--role", "node"))
 	late := d.start("late")
-	nodes := []*node{a.node, b.node, c.node, d.node}
+	nodes := []*node{a, b, c, d}
 	sameState(t, nodes)
 
 	for _, n := range nodes {

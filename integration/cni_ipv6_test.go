@@ -66,7 +66,7 @@ func TestCNIToolIPv6(t *testing.T) {
 // /etc/hosts does not lead to it.
 func TestNerdctlIPv6(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t, debianPlugins)
+	b := startNerdctlNode(t, debianPlugins)
 	b.cli("cluster", "set", "ipv6-prefix=fd00:a::/96")
 	b.cli("cluster", "set", "ipv6=on", "--yes")
 	b.stellar("cni", "install")
@@ -84,12 +84,12 @@ func TestNerdctlIPv6(t *testing.T) {
 		t.Errorf("/etc/hosts:\n%s", out)
 	}
 	for _, flags := range [][]string{{"--net", "stellar"}, {"--net", "none", "--label", "stellar.io/network=true"}} {
-		s, err := b.sees(flags...)
+		s, err := b.firstSight(flags...)
 		if err != nil || !slices.ContainsFunc(s.Interfaces["eth0"].Addrs, func(a string) bool { return strings.HasPrefix(a, "fd00:a::ac10:") }) {
 			t.Errorf("%s: %+v, %v", flags, s, err)
 		}
 	}
-	if _, err := b.sees("--net", "stellar", "--ip6", "fd00:a::5"); err == nil || !strings.Contains(err.Error(), "an IPv6 address cannot be chosen") {
+	if _, err := b.firstSight("--net", "stellar", "--ip6", "fd00:a::5"); err == nil || !strings.Contains(err.Error(), "an IPv6 address cannot be chosen") {
 		t.Errorf("--ip6: %v", err)
 	}
 }

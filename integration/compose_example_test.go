@@ -52,14 +52,14 @@ func TestComposeExample(t *testing.T) {
 	if len(steps) != 2 {
 		t.Fatalf("the guide has the commands %v, want two of up", steps)
 	}
-	in, images, file := newInternet(t), standIns(t), read("examples/blog/compose.yaml")
-	server := in.newMachine(withCompose(t, nodeOptions{images: images})).atPublic(1)
-	home := in.newMachine(withCompose(t, nodeOptions{images: images})).atSite(in.newSite(10), 12)
+	in, images, file := newLab(t), standIns(t), read("examples/blog/compose.yaml")
+	server := in.newNode(nodeOptions{nerdctl: true, images: images}).atPublic(1)
+	home := in.newNode(nodeOptions{nerdctl: true, images: images}).atSite(in.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
-	atServer, atHome := newComposeBed(server.node).project("a", file), newComposeBed(home.node).project("b", file)
+	atServer, atHome := server.project("a", file), home.project("b", file)
 	atHome.write(".env", "DB_PASSWORD=secret\n")
 
 	atHome.compose(steps[0]...)
@@ -78,7 +78,7 @@ func TestComposeExample(t *testing.T) {
 	atServer.compose("start") // app and db have no container here
 
 	// While the server is off there is no leader.
-	atServer.powerOff(server)
+	atServer.powerOff()
 	atHome.compose("stop") // nerdctl's removal races with containerd's restart monitor
 	atHome.compose("up", "-d", "--force-recreate", "app")
 	atHome.gets("blog-app-1", map[string]string{"db": "db secret"})
@@ -87,11 +87,11 @@ func TestComposeExample(t *testing.T) {
 	if got := other.compose("ps", "-aq").stdout; got != "" {
 		t.Errorf("a project without networks has the containers %s", got)
 	}
-	atServer.powerOn(server)
+	atServer.powerOn()
 	atServer.serves(in.lan.Outside, "192.0.2.1", answer)
 
-	atHome.powerOff(home)
-	atHome.powerOn(home)
+	atHome.powerOff()
+	atHome.powerOn()
 	atServer.serves(in.lan.Outside, "192.0.2.1", answer)
 
 	// Soon after a reboot, down may find no leader yet.

@@ -13,12 +13,12 @@ import (
 )
 
 // stellarRun starts a server that answers with its name.
-func (b *composeBed) stellarRun(name string, flags ...string) composeResult {
+func (b *node) stellarRun(name string, flags ...string) composeResult {
 	args := append([]string{"run", "-d", "--pull=never", "--name", name}, flags...)
 	return b.output(b.command("/", binary, append(args, testx.BusyboxName, "sh", "-c", "echo "+name+" >/tmp/index.html; exec httpd -f -h /tmp")...))
 }
 
-func (b *composeBed) mustRun(name string, flags ...string) {
+func (b *node) mustRun(name string, flags ...string) {
 	b.t.Helper()
 	if r := b.stellarRun(name, flags...); r.code != 0 {
 		b.t.Fatalf("stellar run %s: %v", name, r)
@@ -29,7 +29,7 @@ func (b *composeBed) mustRun(name string, flags ...string) {
 // where there is no iptables. One that cannot be published fails the command.
 func TestPortsOnOtherHosts(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	config := fmt.Sprintf("address = %q\ncgroup_manager = \"cgroupfs\"", b.containerd.Address) // /var/lib is private to containerd
 	b.env = append(b.env, "NERDCTL_TOML="+writeConfig(t, config))
 	for i, path := range []string{os.Getenv("PATH") + ":/usr/sbin", "/usr/bin"} {
@@ -54,7 +54,7 @@ func TestPortsOnOtherHosts(t *testing.T) {
 // TestHostGateway: host-gateway is the host's own address, while a named network exists and after it is gone.
 func TestHostGateway(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("shop", composeServer+"services: {web: {<<: *server}}")
 	d.compose("up", "-d")
 	b.mustRun("server", "-p", "192.0.2.1:8080:80", "--add-host", "host:host-gateway")
@@ -69,11 +69,11 @@ func TestHostGateway(t *testing.T) {
 // network keeps its containers, settings and grants. With two nodes, the command says what is possible.
 func TestFixedAddresses(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	a, other := in.newMachine(withCompose(t, nodeOptions{})).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
+	in := newLab(t)
+	a, other := in.newNode(nodeOptions{nerdctl: true}).atPublic(1), in.newNode(nodeOptions{}).atPublic(2)
 	a.startAgent("--init")
 	a.awaitReady()
-	b := newComposeBed(a.node)
+	b := a
 	b.cli("network", "create", "media", "--subnet", "10.20.0.0/16", "--allow-from", "192.168.1.0/24", "--allow-namespace", "default,team")
 	b.cli("network", "create", "proxy", "--subnet", "192.168.90.0/24")
 	b.cli("network", "allow", "default", "media", "--port", "tcp/80")
@@ -102,7 +102,7 @@ func TestFixedAddresses(t *testing.T) {
 // TestOldNerdctl: the error names nerdctl's version, and not the user's file.
 func TestOldNerdctl(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("old", composeServer+"services: {web: {<<: *server}}")
 	b.env = append(b.env, "PATH="+d.path+":/usr/bin")
 	pretend := func(version string) {

@@ -14,7 +14,7 @@ import (
 // TestComposeBadInput: each bad input gives one error, and leaves containers and networks as they were.
 func TestComposeBadInput(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	file := func(ports, subnet string) string {
 		return composeServer + "services: {web: {<<: *server, ports: [" + ports + "]}}\nnetworks: {default: {ipam: {config: [{subnet: " + subnet + "}]}}}\n"
 	}
@@ -73,7 +73,7 @@ func TestComposeBadInput(t *testing.T) {
 }
 
 // readsEnvFiles checks that env files fill in the compose file's variables as with Docker, and reach no other service.
-func (b *composeBed) readsEnvFiles() {
+func (b *node) readsEnvFiles() {
 	d := b.project("vars", composeServer+`services:
   db: {<<: *server, environment: {LOGIN: "${ACCOUNT:-nobody}:${PASSWORD}:${UNUSED:-}"}}
   web: {<<: *server}

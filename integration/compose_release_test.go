@@ -17,7 +17,7 @@ import (
 
 // TestComposeTwentyProjects: each project's app finds its own db, and reaches no other.
 func TestComposeTwentyProjects(t *testing.T) {
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	const file = composeServer + "services: {app: {<<: *server}, db: {<<: *server, environment: {WHO: $COMPOSE_PROJECT_NAME}}}\n"
 	// The first ones differ only in what a network's name cannot have.
 	names := []string{"a-b", "a_b", "1", "n1", strings.Repeat("x", 40) + "1", strings.Repeat("x", 40) + "2"}
@@ -42,7 +42,7 @@ func TestComposeTwentyProjects(t *testing.T) {
 // leave an existing service the time to release a port.
 func TestComposeNewServices(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("new", composeServer+`services: {old: {<<: *server, ports: ["8080:80"]}}`)
 	d.compose("up", "-d")
 	d.write("compose.yaml", composeServer+`
@@ -66,7 +66,7 @@ volumes: {data: {}}
 // TestComposePorts: every form of `ports` is published, and `compose port` tells where.
 func TestComposePorts(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("ports", composeServer+`
 services:
   fixed: {<<: *server, ports: ["8080:80", "127.0.0.1:8081:80", "9000-9001:80-81", "8080:80/udp", {target: 80, published: 8082, mode: host}, "[::1]:8081:80"]}
@@ -108,7 +108,7 @@ services:
 // TestComposeFiles: all ways to name a project's files give the override the same project.
 func TestComposeFiles(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	main := composeServer + `
 include: [parts/cache.yaml]
 services:
@@ -178,7 +178,7 @@ services:
 // works without an agent.
 func TestComposeVerbs(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	file := func(who string) string {
 		return composeServer + `
 services:
@@ -240,7 +240,7 @@ networks: {default: {ipam: {config: [{subnet: 10.5.0.0/24}]}}}
 // TestComposeForeground: Ctrl-C stops a project that runs, and removes nothing.
 func TestComposeForeground(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("front", composeServer+"services: {web: {<<: *server, command: [sh, -c, 'while sleep 0.2; do echo hello; done']}}\n")
 	cmd := d.composeCommand("up")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -276,14 +276,14 @@ func TestComposeForeground(t *testing.T) {
 // another machine. It goes with its last container.
 func TestComposeSharedNetwork(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server := in.newMachine(withCompose(t, nodeOptions{})).atPublic(1)
-	home := in.newMachine(withCompose(t, nodeOptions{})).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{nerdctl: true}).atPublic(1)
+	home := in.newNode(nodeOptions{nerdctl: true}).atSite(in.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
-	a, b := newComposeBed(server.node), newComposeBed(home.node)
+	a, b := server, home
 	file := func(options string) string {
 		return composeServer + "services: {web: {<<: *server, environment: {WHO: $COMPOSE_PROJECT_NAME}}}\nnetworks: {default: {name: Shared_Net, " + options + "}}\n"
 	}
@@ -308,7 +308,7 @@ func TestComposeSharedNetwork(t *testing.T) {
 func TestComposeTakesOver(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, debianPlugins+"/bridge")
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("old", composeServer+`services: {web: {<<: *server, ports: ["8080:80"]}}`)
 	b.nerd("compose", "--project-directory", d.path, "up", "-d")
 	b.serves(b.outside, "192.0.2.1:8080", "web")

@@ -10,7 +10,7 @@ import (
 )
 
 // pid returns the process of a container, 0 if it does not run.
-func (b *composeBed) pid(name string) int {
+func (b *node) pid(name string) int {
 	b.t.Helper()
 	pid, _ := strconv.Atoi(strings.TrimSpace(b.nerd("inspect", "-f", "{{if .State.Running}}{{.State.Pid}}{{end}}", name))) // 0 for no number
 	return pid
@@ -20,7 +20,7 @@ func (b *composeBed) pid(name string) int {
 // check names the other one, and `up` repairs it. A stopped sidecar stays stopped.
 func TestComposeSidecars(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("media", composeServer+`
 services:
   vpn: {<<: *server, restart: always, ports: ["8080:80", "8081:81"], command: [sleep, infinity]}
@@ -61,14 +61,14 @@ services:
 }
 
 // inNetworkOf runs a program of the host in a container's network namespace.
-func (b *composeBed) inNetworkOf(name string, args ...string) {
+func (b *node) inNetworkOf(name string, args ...string) {
 	b.t.Helper()
 	if r := b.output(b.command("/", "nsenter", append([]string{fmt.Sprintf("--net=/proc/%d/ns/net", b.runningPID(name))}, args...)...)); r.code != 0 {
 		b.t.Fatal(r)
 	}
 }
 
-func (b *composeBed) runningPID(name string) int {
+func (b *node) runningPID(name string) int {
 	b.t.Helper()
 	pid := b.pid(name)
 	if pid <= 1 {

@@ -39,7 +39,7 @@ services:
 // A container that outlives a failed command keeps its policy.
 func TestComposeRemovesWithoutRestart(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("shop", slowReplicas)
 	starts := func() string {
 		log, _ := os.ReadFile(filepath.Join(d.path, "starts")) // The file is missing until the first start.
@@ -78,7 +78,7 @@ func TestComposeRemovesWithoutRestart(t *testing.T) {
 // SIGKILL, the next `up`, `start` or start of the agent restores the policy.
 func TestComposeInterruptedKeepsPolicy(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("shop", slowReplicas)
 	d.write(".env", "VERSION=1\n")
 	d.compose("up", "-d")
@@ -115,7 +115,7 @@ func TestComposeInterruptedKeepsPolicy(t *testing.T) {
 // as it does when it is killed there. The next `up` still passes the anonymous volume on, but not after a `down`.
 func TestComposeFailedUpdateKeepsVolume(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("shop", composeServer+`services: {db: {<<: *server, volumes: [/data], user: "${DB_USER:-root}"}}`)
 	failUpdate := func() {
 		t.Helper()
@@ -142,7 +142,7 @@ func TestComposeFailedUpdateKeepsVolume(t *testing.T) {
 // TestComposeSurvivesHangup: `up -d` and `down` complete although the SSH connection drops while they stop a container.
 func TestComposeSurvivesHangup(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("shop", slowReplicas)
 	d.write(".env", "VERSION=1\n")
 	d.compose("up", "-d")
@@ -189,7 +189,7 @@ func (d *composeDir) signalWhileStopping(signal syscall.Signal, args ...string) 
 	return cmd.Wait()
 }
 
-func (b *composeBed) wantPolicyAlways() {
+func (b *node) wantPolicyAlways() {
 	b.t.Helper()
 	if err := b.checkPolicyAlways(); err != nil {
 		b.t.Error(err)
@@ -197,7 +197,7 @@ func (b *composeBed) wantPolicyAlways() {
 }
 
 // checkPolicyAlways returns an error unless the node has containers, and each has the restart policy "always".
-func (b *composeBed) checkPolicyAlways() error {
+func (b *node) checkPolicyAlways() error {
 	b.t.Helper()
 	ids := strings.Fields(b.nerd("ps", "-aq"))
 	if len(ids) == 0 {

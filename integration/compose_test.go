@@ -82,7 +82,7 @@ networks:
 // second `up` recreates nothing, and `down` leaves only the external network.
 func TestCompose(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	shop := b.project("shop", shopFile)
 	shop.refuses(4, "`stellar network create edge`", "up", "-d")
 	b.cli("network", "create", "edge")
@@ -159,7 +159,7 @@ func (d *composeDir) refuses(code int, want string, args ...string) composeResul
 
 // isolated checks that the container resolves none of the names, and reaches no address that
 // the others have in networks that it is not in.
-func (b *composeBed) isolated(container string, others []string, names ...string) {
+func (b *node) isolated(container string, others []string, names ...string) {
 	b.t.Helper()
 	own := map[string]bool{}
 	for _, e := range b.endpointsOf(container) {
@@ -182,7 +182,7 @@ func (b *composeBed) isolated(container string, others []string, names ...string
 }
 
 // serves waits until a client in ns gets the answer from address.
-func (b *composeBed) serves(ns *testx.NetNS, address, want string) {
+func (b *node) serves(ns *testx.NetNS, address, want string) {
 	b.t.Helper()
 	b.eventually(address+" answers", func() error {
 		if out, err := ns.Output("timeout", "5", "busybox", "wget", "-qO-", "http://"+address+"/"); err != nil || strings.TrimSpace(out) != want {

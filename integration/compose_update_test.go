@@ -15,7 +15,7 @@ import (
 // another project is stopped, so that the new owner gets its port; check names it, and its own `up` brings it back.
 func TestComposeSidecarsByName(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	file := func(version string) string {
 		return composeServer + `
 services:
@@ -63,7 +63,7 @@ services:
 func TestComposeFixedBeforeAutomatic(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "dnsmasq")
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("home", composeServer+`
 services:
   app: {<<: *server, ports: ["8080-8090:80"], dns: [10.57.0.2]}

@@ -12,21 +12,21 @@ import (
 // Docker's networks is in the cluster yet.
 type plainDockerPair struct {
 	t            *testing.T
-	in           *internet
+	in           *lab
 	site         *lanSite
-	server, home *dockerBed
+	server, home *node
 }
 
 func newPlainDockerPair(t *testing.T, version string, images []testx.Image) *plainDockerPair {
 	t.Helper()
-	p := &plainDockerPair{t: t, in: newInternet(t)}
+	p := &plainDockerPair{t: t, in: newLab(t)}
 	p.site = p.in.newSite(10)
-	p.server = p.in.newDockerBedOf(newDockerdOf(t, version), nodeOptions{images: images}, func(m *machine) *machine { return m.atPublic(1) })
-	p.home = p.in.newDockerBedOf(newDockerdOf(t, version), nodeOptions{images: images}, func(m *machine) *machine { return m.atSite(p.site, 12) })
+	p.server = p.in.newNode(nodeOptions{docker: version, images: images}).atPublic(1)
+	p.home = p.in.newNode(nodeOptions{docker: version, images: images}).atSite(p.site, 12)
 	p.server.startAgent("--init")
 	p.server.awaitReady()
 	p.home.startAgent()
-	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	p.home.joinAt(p.server, "192.0.2.1")
 	return p
 }
 
@@ -41,7 +41,7 @@ func withEachDockerPair(t *testing.T, images []testx.Image, test func(*plainDock
 }
 
 // stellarDocker runs `stellar docker` on a machine. The command must succeed.
-func (p *plainDockerPair) stellarDocker(m *dockerBed, args ...string) {
+func (p *plainDockerPair) stellarDocker(m *node, args ...string) {
 	p.t.Helper()
 	r := m.outputAgreeing(m.command("/", binary, append([]string{"docker"}, args...)...))
 	p.t.Logf("%s: stellar docker %v: %v", m.name, args, r)
@@ -51,14 +51,14 @@ func (p *plainDockerPair) stellarDocker(m *dockerBed, args ...string) {
 }
 
 // startsServer starts a Docker container that answers with NAME@MACHINE.
-func (b *dockerBed) startsServer(name string, flags ...string) {
+func (b *node) startsServer(name string, flags ...string) {
 	b.t.Helper()
 	args := append([]string{"run", "-d", "--name", name, "--restart", "unless-stopped", "--stop-signal", "SIGKILL"}, flags...)
 	b.docker(append(args, testx.BusyboxName, "sh", "-c", "echo "+name+"@"+b.name+" >/tmp/index.html; exec httpd -f -h /tmp")...)
 }
 
 // fetches waits until a Docker container gets an answer from a host. Several requests must then all get the wanted page.
-func (b *dockerBed) fetches(container, host, want string) {
+func (b *node) fetches(container, host, want string) {
 	b.t.Helper()
 	var pages string
 	b.eventually(container+" reaches "+host, func() (err error) {
@@ -71,7 +71,7 @@ func (b *dockerBed) fetches(container, host, want string) {
 }
 
 // fetchesNothing checks that none of the running Docker containers gets an answer from a host.
-func (b *dockerBed) fetchesNothing(host string, containers ...string) {
+func (b *node) fetchesNothing(host string, containers ...string) {
 	b.t.Helper()
 	for _, container := range containers {
 		if page := b.docker("exec", container, "sh", "-c", "timeout 2 wget -qO- http://"+host+"/; true"); page != "" {

@@ -53,7 +53,7 @@ func TestConnectionLasts(t *testing.T) {
 
 		s.t.Log("a reboot in which Docker starts before the agent")
 		s.home.powerOff()
-		s.home.powerOn(true)
+		s.home.powerOnWithDocker(true)
 		s.worksAcrossMachines()
 
 		s.t.Log("a reboot and new networks, without a leader")
@@ -89,13 +89,13 @@ func (s lastingShop) connect() {
 // reach the copy.
 func (s lastingShop) stopDatabaseBesideStrayCopy() {
 	s.atHome.plain("stop", "db")
-	s.server.seesServices("shop", s.home.node, "app running", "db stopped")
+	s.server.seesServices("shop", s.home, "app running", "db stopped")
 	s.atServer.plain("up", "-d", "db")
-	s.home.seesServices("shop", s.server.node, "db running stray", "web running")
+	s.home.seesServices("shop", s.server, "db running stray", "web running")
 	s.server.findsExactly("", "service-stray shop/db")
 	s.discovers(s.server, "shop-web-1", s.home.name+":exited",
 		"ps", "-a", "--filter", "name=shop-db", "--format", `{{.Label "stellar.io/node"}}:{{.State}}`)
-	for client, m := range map[string]*dockerBed{"shop-web-1": s.server, "shop-app-1": s.home} {
+	for client, m := range map[string]*node{"shop-web-1": s.server, "shop-app-1": s.home} {
 		if page, err := m.daemon.do("exec", client, "timeout", "5", "wget", "-qO-", "http://db/"); err == nil {
 			s.t.Errorf("%s reaches %s while the real database is stopped", client, page)
 		}
@@ -103,11 +103,11 @@ func (s lastingShop) stopDatabaseBesideStrayCopy() {
 	s.atHome.plain("start", "db")
 	s.worksAcrossMachines()
 	s.atServer.compose("down", "db") // The finding suggests this command.
-	s.home.seesServices("shop", s.server.node, "web running")
+	s.home.seesServices("shop", s.server, "web running")
 }
 
 // bootInSystemdOrder boots a machine as the package's unit does: dockerd starts once the agent has reported READY=1.
-func (b *dockerBed) bootInSystemdOrder() {
+func (b *node) bootInSystemdOrder() {
 	path := filepath.Join(b.dir, unique("notify"))
 	systemd, err := net.ListenPacket("unixgram", path)
 	if err != nil {
@@ -115,7 +115,7 @@ func (b *dockerBed) bootInSystemdOrder() {
 	}
 	defer systemd.Close()
 	b.agentEnv = []string{"NOTIFY_SOCKET=" + path}
-	b.composeBed.powerOn(b.machine)
+	b.powerOnWithoutDocker()
 	b.agentEnv = nil // A later agent would exit, because the socket is closed by then.
 	if err := systemd.SetDeadline(time.Now().Add(wait.Timeout)); err != nil {
 		b.t.Fatal(err)
@@ -126,14 +126,14 @@ func (b *dockerBed) bootInSystemdOrder() {
 			b.t.Fatalf("wait for the agent's READY=1: %v", err)
 		}
 	}
-	b.daemon.start(b.node)
+	b.daemon.start(b)
 }
 
 // recreateAtHome removes the containers and networks at home with Docker's commands, and creates them again.
 func (s lastingShop) recreateAtHome() {
 	s.atHome.plain("down")
 	s.home.docker("network", "prune", "--force")
-	s.home.seesServices("shop", s.home.node, "app absent", "db absent")
+	s.home.seesServices("shop", s.home, "app absent", "db absent")
 	if left := s.home.docker("network", "ls", "--filter", "type=custom", "--format", "{{.Name}}"); left != "" {
 		s.t.Fatalf("after the prune, Docker has the networks %s", left)
 	}
@@ -150,7 +150,7 @@ func (s lastingShop) startedWithInterfacesAtHome() {
 }
 
 // startedWithInterfaces checks how many of Stellar's interfaces the container's first instruction saw.
-func (s lastingShop) startedWithInterfaces(m *dockerBed, container string, want int) {
+func (s lastingShop) startedWithInterfaces(m *node, container string, want int) {
 	s.t.Helper()
 	var interfaces string
 	// The container's web server starts after that instruction, so it cannot serve the file of an earlier start.
@@ -169,14 +169,14 @@ func (s lastingShop) worksAcrossMachines() {
 	s.fetches(s.server, "shop-web-1", "db", "db@home")
 	s.fetches(s.server, "shop-web-1", "app", "app@home")
 	s.fetches(s.home, "shop-app-1", "web", "web@server")
-	s.server.seesServices("shop", s.home.node, "app running", "db running")
+	s.server.seesServices("shop", s.home, "app running", "db running")
 
 	addressOfDatabase := []string{"container", "inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", "shop-db-1"}
 	s.discovers(s.home, "shop-app-1", s.home.docker(addressOfDatabase...), addressOfDatabase...)
 	s.discovers(s.server, "shop-web-1", fmt.Sprint(s.home.endpointsOf("shop-db-1")[0].Address), addressOfDatabase...)
 }
 
-func (s lastingShop) fetches(m *dockerBed, container, host, want string) {
+func (s lastingShop) fetches(m *node, container, host, want string) {
 	s.t.Helper()
 	m.eventually(container+" reaches "+host, func() error {
 		page, err := m.daemon.do("exec", container, "timeout", "5", "wget", "-qO-", "http://"+host+"/")
@@ -185,7 +185,7 @@ func (s lastingShop) fetches(m *dockerBed, container, host, want string) {
 }
 
 // discovers runs Docker's client against the discovery socket, in a container's network namespace, until it prints want.
-func (s lastingShop) discovers(m *dockerBed, container, want string, args ...string) {
+func (s lastingShop) discovers(m *node, container, want string, args ...string) {
 	s.t.Helper()
 	pid := m.docker("inspect", "--format", "{{.State.Pid}}", container)
 	client := []string{"--target", pid, "--net", "docker", "-H", "unix://" + m.discoverySocket("shop-default")}

@@ -75,7 +75,7 @@ func (p *plainDockerPair) startNotesAtHome() (visit func() error) {
 }
 
 // startTraefik starts Traefik in the network "proxy". Traefik reads the containers from the given socket.
-func (p *plainDockerPair) startTraefik(m *dockerBed, socket string) {
+func (p *plainDockerPair) startTraefik(m *node, socket string) {
 	traefik := m.project("traefik-"+m.name, homeTraefikProject(p.t))
 	traefik.write("compose.override.yaml", `services: {traefik: {volumes: ["`+socket+`:/var/run/docker.sock:ro"]}}`)
 	traefik.plain("up", "-d")

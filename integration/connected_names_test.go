@@ -40,7 +40,7 @@ func TestConnectedNamesKeepTheirMeaning(t *testing.T) {
 
 		s.t.Log("a reboot")
 		s.home.powerOff()
-		s.home.powerOn(true)
+		s.home.powerOnWithDocker(true)
 		s.keepsNames()
 
 		s.t.Log("a removal, as in a recreation")
@@ -68,7 +68,7 @@ func (s sameNamePair) connect() {
 	s.stellarDocker(s.server, "connect", "apps", "--yes")
 }
 
-func (s sameNamePair) serve(m *dockerBed, name, network string, flags ...string) {
+func (s sameNamePair) serve(m *node, name, network string, flags ...string) {
 	page := name + "@home"
 	if m == s.server {
 		page = name + "@server"
@@ -90,7 +90,7 @@ func (s sameNamePair) keepsNames() {
 }
 
 // reaches waits until a machine's proxy gets an answer from a name, and then requires the wanted page several times.
-func (s sameNamePair) reaches(m *dockerBed, name, want string) {
+func (s sameNamePair) reaches(m *node, name, want string) {
 	s.t.Helper()
 	var pages string
 	m.eventually("the proxy reaches "+name, func() (err error) {
@@ -149,7 +149,7 @@ func (s sameNamePair) pointsRecordToUniqueName() {
 	if out := s.server.says("/", fix, 0); strings.Contains(out, "unrelated") {
 		s.t.Errorf("the unique name gets a warning too:\n%s", out)
 	}
-	for _, m := range []*dockerBed{s.server, s.home} {
+	for _, m := range []*node{s.server, s.home} {
 		s.reaches(m, "photos.home.example.com", "panel@home")
 	}
 	s.home.findsExactly("--all-nodes")

@@ -30,7 +30,7 @@ const metricsProject = composeServer + `services:
 func TestPlainNetworkOnSecondMachine(t *testing.T) {
 	t.Parallel()
 	withEachDockerPair(t, nil, func(p *plainDockerPair) {
-		for profile, m := range map[string]*dockerBed{"server": p.server, "home": p.home} {
+		for profile, m := range map[string]*node{"server": p.server, "home": p.home} {
 			m.docker("network", "create", "edge")
 			m.project("diary", diaryProject).plain("--profile", profile, "up", "-d")
 			m.project("metrics", metricsProject).plain("--profile", profile, "up", "-d")
@@ -45,7 +45,7 @@ func TestPlainNetworkOnSecondMachine(t *testing.T) {
 
 func (p *plainDockerPair) connectsAsPrinted() {
 	const connect = "stellar docker connect diary_default --join"
-	for _, m := range []*dockerBed{p.server, p.home} {
+	for _, m := range []*node{p.server, p.home} {
 		if fix := m.awaitTrace("app", "db:80", "docker-network"); fix != connect {
 			p.t.Fatalf("on %s, the fix of trace is %q", m.name, fix)
 		}

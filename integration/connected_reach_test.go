@@ -16,10 +16,10 @@ func TestConnectKeepsUsersRules(t *testing.T) {
 	const dockerSubnet, dockerGateway = "172.30.0.0/24", "172.30.0.1"
 	h := newDockerHosts(t, newDocker)
 	server, home := h.server, h.home
-	respond := func(b *dockerBed, name, network string) {
+	respond := func(b *node, name, network string) {
 		b.docker("run", "-d", "--name", name, "--network", network, testx.ProbeName, "/bin/probe", "respond", name, "80", "81")
 	}
-	for _, b := range []*dockerBed{server, home} {
+	for _, b := range []*node{server, home} {
 		b.docker("network", "create", "--subnet", dockerSubnet, "apps")
 		b.background(b.host, probe, "serve", "0.0.0.0:2222")
 	}
@@ -28,7 +28,7 @@ func TestConnectKeepsUsersRules(t *testing.T) {
 	for name, network := range map[string]string{"guest": "apps", "plain": "bridge"} {
 		server.docker("run", "-d", "--name", name, "--network", network, "--stop-signal", "KILL", testx.BusyboxName, "sleep", "infinity")
 	}
-	for _, b := range []*dockerBed{home, server} {
+	for _, b := range []*node{home, server} {
 		b.stellarDocker("connect", "apps")
 	}
 	isClosed := func(container, host, port string) {

@@ -36,14 +36,14 @@ const (
 	startAtHome   = "docker network create proxy && serve wiki proxy && docker compose up -d db"
 )
 
-func shopConsole(m *dockerBed) dockerConsole {
+func shopConsole(m *node) dockerConsole {
 	const file = composeServer + "services: {web: {<<: *server, environment: {WHO: web}}, db: {<<: *server, environment: {WHO: db}}}"
 	m.mayLog = "level=ERROR"
 	return dockerConsole{m, m.project("shop", file)}
 }
 
 // fetches waits until a container reaches a web server that answers with its name.
-func (s *recoveringShop) fetches(m *dockerBed, container, name string) {
+func (s *recoveringShop) fetches(m *node, container, name string) {
 	s.t.Helper()
 	lastingShop{plainDockerPair: s.plainDockerPair}.fetches(m, container, name, name)
 }
@@ -65,7 +65,7 @@ func (s *recoveringShop) rejoinAfterRemoval() {
 
 // rejoin joins the home machine as a new member, and follows the hints of `stellar check`.
 func (s *recoveringShop) rejoin() {
-	s.home.machine.joinAt(s.server.machine, "192.0.2.1")
+	s.home.joinAt(s.server, "192.0.2.1")
 	for _, command := range []string{"stellar docker connect proxy", "stellar docker connect shop_default"} {
 		s.atHome.followsHint(s.atHome.reports(command), command)
 	}
@@ -100,7 +100,7 @@ func (s *recoveringShop) rejoinAfterLeave() {
 func (s *recoveringShop) restoreServer() {
 	backup := s.server.backup()
 	s.server.powerOff()
-	s.server = s.in.newDockerBedOf(newDockerdOf(s.t, debianDocker), nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
+	s.server = s.in.newNode(nodeOptions{docker: debianDocker}).atPublic(1)
 	s.atServer = shopConsole(s.server)
 	s.server.startAgent()
 	s.server.cli("cluster", "restore", backup, "--wait", "0s", "--yes")

@@ -49,14 +49,14 @@ func TestRemovalKeepsDockerContainers(t *testing.T) {
 		home.docker("rm", "--force", "managed")
 
 		p.t.Log("a removal that the machine misses")
-		home.machine.joinAt(server.machine, "192.0.2.1")
+		home.joinAt(server, "192.0.2.1")
 		p.stellarDocker(home, "connect", "front_net")
 		if err := home.stopAgent(syscall.SIGTERM); err != nil {
 			p.t.Fatal(err)
 		}
 		server.cli("node", "rm", home.name, "--force", "--yes")
 		home.startAgent()
-		home.machine.joinAt(server.machine, "192.0.2.1")
+		home.joinAt(server, "192.0.2.1")
 
 		p.t.Log("--dead with the name that the machine has again")
 		if strings.Contains(server.cli("ipam", "ls"), "quarantined") {
@@ -115,7 +115,7 @@ func TestRemovedMachineReturnsByHints(t *testing.T) {
 		t.Fatalf("the refusals are %v and %v", asUser, asRoot)
 	}
 	home.cli("agent", "reset", "--yes")
-	home.machine.joinAt(server.machine, "192.0.2.1")
+	home.joinAt(server, "192.0.2.1")
 
 	var fix broken.Fix
 	home.eventually("check names the removed node first", func() error {
@@ -156,7 +156,7 @@ func (p *plainDockerPair) insideAtHome(container string) string {
 
 // followRemovalHint types a command that would remove the home machine, until its hint has the wanted commands. It then
 // types those commands at home. The hint must not advise deleting anything.
-func (p *plainDockerPair) followRemovalHint(on *dockerBed, removal []string, commands ...string) {
+func (p *plainDockerPair) followRemovalHint(on *node, removal []string, commands ...string) {
 	p.t.Helper()
 	on.eventually("the hint has the commands", func() error {
 		_, err := on.run(append(removal, "--yes")...)

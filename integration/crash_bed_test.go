@@ -29,14 +29,13 @@ import (
 	"stellar.io/stellar/internal/base/failpoint/failctl"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/tiers"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
 // crashBinary is the program with failpoints, built when it is first needed.
 var crashBinary = sync.OnceValues(func() (string, error) {
 	path := binary + "-failpoints"
-	return path, buildAgent(path, "-tags", tiers.BuildTags+",failpoints")
+	return path, buildAgent(path, "-tags", testx.BuildTags+",failpoints")
 })
 
 // crashCoolDown is short, so that a leaked or doubled address shows within a case.

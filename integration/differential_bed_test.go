@@ -29,8 +29,8 @@ const secretValue = "hunter2-s3cret"
 type engineSide struct {
 	*composeDir
 	t       *testing.T
-	docker  *dockerBed // nil on Stellar's side
-	machine *machine
+	docker  *node // nil on Stellar's side
+	machine *node
 
 	containers map[string]containerState // by name, as of the last command
 	transcript []string
@@ -65,15 +65,15 @@ func differential(t *testing.T, file string, images []testx.Image, steps func(*e
 }
 
 func newEngineSide(t *testing.T, docker bool, file string) *engineSide {
-	in, s := newInternet(t), &engineSide{t: t}
+	in, s := newLab(t), &engineSide{t: t}
 	if docker {
-		s.docker = in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
-		s.machine, s.composeDir = s.docker.machine, s.docker.project("p", file)
+		s.docker = in.newNode(nodeOptions{docker: debianDocker}).atPublic(1)
+		s.machine, s.composeDir = s.docker, s.docker.project("p", file)
 	} else {
-		s.machine = in.newMachine(withCompose(t, nodeOptions{})).atPublic(1)
+		s.machine = in.newNode(nodeOptions{nerdctl: true}).atPublic(1)
 		s.machine.startAgent("--init")
 		s.machine.awaitReady()
-		s.composeDir = newComposeBed(s.machine.node).project("p", file)
+		s.composeDir = s.machine.project("p", file)
 	}
 	s.env = append(s.env, "SECRET="+secretValue)
 	return s
@@ -163,12 +163,12 @@ func (s *engineSide) changes() (list []string) {
 
 // sh returns what a script prints in a container.
 func (s *engineSide) sh(container, script string) string {
-	return strings.TrimSpace(s.output(s.command("/", s.nerdctl, "exec", container, "sh", "-c", script)).stdout)
+	return strings.TrimSpace(s.output(s.command("/", s.engineClient(), "exec", container, "sh", "-c", script)).stdout)
 }
 
 // get returns the page at a port of the machine, "" for none.
 func (s *engineSide) get(portAndPath string) string {
-	out, _ := s.machine.internet.lan.Outside.Output("timeout", "3", "busybox", "wget", "-qO-", "http://192.0.2.1:"+portAndPath) // the caller compares the text
+	out, _ := s.machine.lab.lan.Outside.Output("timeout", "3", "busybox", "wget", "-qO-", "http://192.0.2.1:"+portAndPath) // the caller compares the text
 	if strings.HasPrefix(out, "wget:") {
 		return ""
 	}
@@ -264,8 +264,8 @@ func (s *engineSide) crash(container string) {
 func (s *engineSide) reboot() {
 	s.t.Helper()
 	if s.docker == nil {
-		s.powerOff(s.machine)
-		s.powerOn(s.machine)
+		s.powerOff()
+		s.powerOn()
 		return
 	}
 	s.docker.powerOff()

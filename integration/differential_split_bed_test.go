@@ -106,21 +106,21 @@ func debianPrograms(t *testing.T) testx.Image {
 }
 
 func newSplitSide(t *testing.T, packages string, machines int, setup splitSetup, file string, image testx.Image) *splitSide {
-	in := newInternet(t)
+	in := newLab(t)
 	site := in.newSite(10)
 	s := &splitSide{splitSetup: setup, t: t, outside: []*testx.NetNS{in.lan.Outside, site.router}, addresses: []string{"192.0.2.1", "192.168.1.12"}, queries: serveResolvers(t, in)}
-	places := []func(*machine) *machine{func(m *machine) *machine { return m.atPublic(1) }, func(m *machine) *machine { return m.atSite(site, 12) }}
+	places := []func(*node) *node{func(m *node) *node { return m.atPublic(1) }, func(m *node) *node { return m.atSite(site, 12) }}
 	if setup.fastPath > 0 {
-		places[0], s.outside[0], s.addresses[0] = func(m *machine) *machine { return m.atSite(site, 11) }, site.router, "192.168.1.11"
+		places[0], s.outside[0], s.addresses[0] = func(m *node) *node { return m.atSite(site, 11) }, site.router, "192.168.1.11"
 	}
 	for i, place := range places[:machines] {
-		o := nodeOptions{images: []testx.Image{image}}
+		o := nodeOptions{docker: packages, images: []testx.Image{image}}
 		if i < setup.fastPath {
 			o.config = fastPathConfig
 		}
-		b := in.newDockerBedOf(newDockerdOf(t, packages), o, place)
+		b := place(in.newNode(o))
 		b.useResolver(hostResolver)
-		s.machines = append(s.machines, &engineSide{composeDir: b.project("p", file), t: t, docker: b, machine: b.machine})
+		s.machines = append(s.machines, &engineSide{composeDir: b.project("p", file), t: t, docker: b, machine: b})
 	}
 	if machines > 1 {
 		server, home := s.machines[0].machine, s.machines[1].machine
@@ -146,7 +146,7 @@ func (s *splitSide) wantFastPathUsed(machines int) {
 }
 
 // useResolver writes the machine's private /etc/resolv.conf.
-func (b *dockerBed) useResolver(address string) {
+func (b *node) useResolver(address string) {
 	b.t.Helper()
 	if r := b.output(b.command("/etc", "sh", "-ec", "rm -f resolv.conf; echo nameserver "+address+" >resolv.conf")); r.code != 0 {
 		b.t.Fatal(r)
@@ -283,7 +283,7 @@ func (l *queryLog) take(text string) []string {
 }
 
 // serveResolvers starts both resolvers. Each answers the names under test. with its own address, and denies all others.
-func serveResolvers(t *testing.T, in *internet) *queryLog {
+func serveResolvers(t *testing.T, in *lab) *queryLog {
 	t.Helper()
 	log := &queryLog{seen: map[string]bool{}}
 	in.lan.Outside.Run(t, "ip", "address", "add", otherResolver+"/32", "dev", "lo")

@@ -162,7 +162,7 @@ func siteRestarts(s *splitSide) {
 	m := s.at("app")
 	if len(s.machines) > 1 {
 		m.docker.powerOff()
-		m.docker.powerOn(s.place["db"] == 0)
+		m.docker.powerOnWithDocker(s.place["db"] == 0)
 	} else {
 		m.reboot()
 	}

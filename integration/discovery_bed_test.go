@@ -24,21 +24,21 @@ import (
 // NAT. Both machines are in a Stellar network named "public", which has discovery enabled.
 type discoveryBed struct {
 	t            testing.TB
-	in           *internet
-	server, home *dockerBed
+	in           *lab
+	server, home *node
 	created      composeResult // the result of `stellar network create`
 	network      string        // the network whose discovery sockets the helper methods query
 }
 
 func newDiscoveryBed(t testing.TB) *discoveryBed {
 	t.Helper()
-	b := &discoveryBed{t: t, in: newInternet(t), network: "public"}
-	b.server = b.in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
-	b.home = b.in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(b.in.newSite(10), 12) })
+	b := &discoveryBed{t: t, in: newLab(t), network: "public"}
+	b.server = b.in.newNode(nodeOptions{docker: debianDocker}).atPublic(1)
+	b.home = b.in.newNode(nodeOptions{docker: debianDocker}).atSite(b.in.newSite(10), 12)
 	b.server.startAgent("--init")
 	b.server.awaitReady()
 	b.home.startAgent()
-	b.home.machine.joinAt(b.server.machine, "192.0.2.1")
+	b.home.joinAt(b.server, "192.0.2.1")
 	b.created = b.server.output(b.server.command("/", binary, "network", "create", "public", "--docker", "--discovery"))
 	if b.created.code != 0 {
 		t.Fatal(b.created)
@@ -80,7 +80,7 @@ func traefikExample(t testing.TB, name string) string {
 
 // offlineTraefikExample returns examples/traefik/compose.yaml, adapted to the test machine m. Traefik runs as an
 // ordinary user, has an additional TCP entry point and an unpublished API, and calls no service on the internet.
-func offlineTraefikExample(m *dockerBed) string {
+func offlineTraefikExample(m *node) string {
 	file := regexp.MustCompile(`(?m)^.*--certificatesresolvers.*\n`).ReplaceAllString(traefikExample(m.t, "compose.yaml"), "")
 	const nextFlag = "\n      - "
 	return strings.NewReplacer(

@@ -14,12 +14,12 @@ import (
 func (b *discoveryBed) comparesWithDockerd() {
 	b.comparesFields()
 	b.comparesFilters()
-	all, err := b.at(b.server.node, "container", "inspect", "apps-vault-1")
+	all, err := b.at(b.server, "container", "inspect", "apps-vault-1")
 	disclosesCommand := strings.Contains(all, "httpd") || strings.Contains(all, "/tmp/sick")
 	if err != nil || strings.Contains(all, "in-the-environment") || disclosesCommand {
 		b.t.Errorf("inspect discloses the environment or a command: %s, %v", all, err)
 	}
-	if _, err := b.at(b.home.node, "kill", "apps-raw-1"); err == nil || !strings.Contains(err.Error(), "only lists containers") {
+	if _, err := b.at(b.home, "kill", "apps-raw-1"); err == nil || !strings.Contains(err.Error(), "only lists containers") {
 		b.t.Errorf("docker kill: %v", err)
 	}
 }
@@ -88,7 +88,7 @@ func flattenJSON(path string, value any, fields map[string]string) {
 func (b *discoveryBed) comparesFilters() {
 	compare := func(args ...string) {
 		want := slices.DeleteFunc(strings.Fields(b.home.docker(args...)), func(name string) bool { return name == "apps-private-1" })
-		got, err := b.at(b.server.node, args...)
+		got, err := b.at(b.server, args...)
 		if err != nil || !slices.Equal(strings.Fields(got), want) {
 			b.t.Errorf("docker %v: got %q, and dockerd says %q: %v", args, got, want, err)
 		}

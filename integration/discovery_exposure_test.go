@@ -57,7 +57,7 @@ const (
 )
 
 // says runs a shell script in a directory. It checks the exit code, and that the output has all the texts.
-func (b *composeBed) says(dir, script string, code int, texts ...string) (output string) {
+func (b *node) says(dir, script string, code int, texts ...string) (output string) {
 	b.t.Helper()
 	r := b.outputAgreeing(b.command(dir, "sh", "-c", "PATH="+filepath.Dir(binary)+":$PATH; "+script))
 	output = r.stdout + r.stderr
@@ -231,7 +231,7 @@ func (b exposureBed) swapsAddressesWithoutAgent() {
 func (b exposureBed) survivesOutages() {
 	marks := func(want ...string) {
 		b.server.eventually("the socket marks the unreachable containers", func() error {
-			out, err := b.at(b.server.node, "ps", "--filter", "label=stellar.io/unreachable=true", "--format", "{{.Names}}")
+			out, err := b.at(b.server, "ps", "--filter", "label=stellar.io/unreachable=true", "--format", "{{.Names}}")
 			return errors.Join(err, sameNames(strings.Fields(out), want...))
 		})
 	}
@@ -239,9 +239,9 @@ func (b exposureBed) survivesOutages() {
 	marks("photos")
 	b.keepsLogin()
 	b.server.powerOff()
-	b.server.powerOn(true)
+	b.server.powerOnWithDocker(true)
 	b.keepsLogin()
-	b.home.powerOn(true)
+	b.home.powerOnWithDocker(true)
 	marks()
 	b.serves(photosURL, "photos")
 }

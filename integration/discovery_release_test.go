@@ -31,9 +31,9 @@ func TestDiscoveryLasts(t *testing.T) {
 	allRoutes()
 
 	b.home.powerOff()
-	b.lists(b.server.node, "traefik-traefik-1@a", "wiki-wiki-1@a", "single@b")
+	b.lists(b.server, "traefik-traefik-1@a", "wiki-wiki-1@a", "single@b")
 	b.serves(wikiURL, "server")
-	b.home.powerOn(true)
+	b.home.powerOnWithDocker(true)
 	allRoutes()
 
 	for _, dockerFirst := range []bool{true, false} {
@@ -45,16 +45,16 @@ func TestDiscoveryLasts(t *testing.T) {
 			b.home.powerOff()
 			b.bootsHomeWithAgentFirst()
 			b.home.docker(routedApp("leaderless")...)
-			b.lists(b.home.node, "traefik-traefik-1@a", "wiki-wiki-1@b", "single@b", "leaderless@b")
+			b.lists(b.home, "traefik-traefik-1@a", "wiki-wiki-1@b", "single@b", "leaderless@b")
 		}
-		b.server.powerOn(dockerFirst)
+		b.server.powerOnWithDocker(dockerFirst)
 		allRoutes()
 	}
 	b.serves("https://leaderless.example.com/", "leaderless")
 
 	b.home.daemon.stop(syscall.SIGTERM)
 	b.serves(wikiURL, "server")
-	b.home.daemon.start(b.home.node)
+	b.home.daemon.start(b.home)
 	allRoutes()
 }
 
@@ -64,17 +64,17 @@ func (b *discoveryBed) bootsHomeWithAgentFirst() {
 	if err := os.Remove(b.home.daemon.socket()); err != nil { // A real reboot clears /run, including this socket.
 		b.t.Fatal(err)
 	}
-	b.home.composeBed.powerOn(b.home.machine)
+	b.home.powerOnWithoutDocker()
 	b.home.eventually("the agent misses dockerd", func() error {
 		if out, err := b.home.run("status"); !strings.Contains(out, "Docker's containers on this node may be out of date") {
 			return errors.Join(errors.New(out), err)
 		}
 		return nil
 	})
-	if out, err := b.at(b.home.node, "ps"); !strings.Contains(out, "single") {
+	if out, err := b.at(b.home, "ps"); !strings.Contains(out, "single") {
 		b.t.Errorf("before dockerd starts, the socket lists %s: %v", out, err)
 	}
-	b.home.daemon.start(b.home.node)
+	b.home.daemon.start(b.home)
 }
 
 // TestDiscoveryClients checks that Prometheus and two versions of the Docker client can read the discovery socket. The
@@ -82,17 +82,17 @@ func (b *discoveryBed) bootsHomeWithAgentFirst() {
 func TestDiscoveryClients(t *testing.T) {
 	t.Parallel()
 	b := newDiscoveryBed(t)
-	m := b.in.newMachine(withCompose(t, nodeOptions{})).atSite(b.in.newSite(20), 13)
-	third := newComposeBed(m.node)
+	m := b.in.newNode(nodeOptions{nerdctl: true}).atSite(b.in.newSite(20), 13)
+	third := m
 	m.startAgent()
-	m.joinAt(b.server.machine, "192.0.2.1")
+	m.joinAt(b.server, "192.0.2.1")
 	b.startTraefik()
 	apps := third.project("apps", strings.NewReplacer("    expose: [80]\n", "    expose: [80]\n    volumes: ['./a-mount:/mnt']\n", "    healthcheck:", "    x-healthcheck:").Replace(labelledApps))
 	if r := apps.compose("up", "-d", "vault", "raw", "side"); !strings.Contains(r.stderr, "make them public: apps-raw-1, apps-side-1, apps-vault-1.") {
 		t.Errorf("up does not announce the containers: %v", r)
 	}
-	serveByCtr(m.node, "plain", map[string]string{"stellar.io/network": "public", "team": "red"})
-	b.lists(b.home.node, "traefik-traefik-1@a", "apps-vault-1@c", "apps-raw-1@c", "apps-side-1@c", "plain@c")
+	serveByCtr(m, "plain", map[string]string{"stellar.io/network": "public", "team": "red"})
+	b.lists(b.home, "traefik-traefik-1@a", "apps-vault-1@c", "apps-raw-1@c", "apps-side-1@c", "plain@c")
 	b.serves("https://side.example.com/", "side")
 	if r := third.output(third.command("/", binary, "run", "-d", "--name", "exposed", "--network", "public", "--expose", "80", "-l", "traefik.enable=true",
 		testx.BusyboxName, "sh", "-c", "echo exposed >/tmp/index.html; exec httpd -f -h /tmp")); r.code != 0 {
@@ -100,7 +100,7 @@ func TestDiscoveryClients(t *testing.T) {
 	}
 	b.serves("https://exposed/", "exposed") // Traefik derives the route from the container's name and exposed port.
 	third.nerd("rm", "-f", "exposed")
-	if out, err := b.at(b.home.node, "inspect", "apps-raw-1", "apps-vault-1"); err != nil || strings.Contains(out, "a-mount") || strings.Contains(out, "nerdctl/") {
+	if out, err := b.at(b.home, "inspect", "apps-raw-1", "apps-vault-1"); err != nil || strings.Contains(out, "a-mount") || strings.Contains(out, "nerdctl/") {
 		t.Errorf("inspect discloses nerdctl's own labels: %s, %v", out, err)
 	}
 
@@ -126,7 +126,7 @@ func TestDiscoveryClients(t *testing.T) {
 		return nil
 	})
 
-	for _, n := range []*node{b.server.node, m.node} {
+	for _, n := range []*node{b.server, m} {
 		for name, text := range n.report("report") { // The report includes the agent's log and metrics.
 			if strings.Contains(text, passwordHash) {
 				t.Errorf("%s of node %s has a label", name, n.name)
@@ -135,12 +135,12 @@ func TestDiscoveryClients(t *testing.T) {
 	}
 	b.attachAsksFirst(third)
 	apps.compose("stop")
-	b.lists(b.home.node, "traefik-traefik-1@a", "plain@c")
+	b.lists(b.home, "traefik-traefik-1@a", "plain@c")
 }
 
 // attachAsksFirst checks that `endpoint attach` announces discovery. None of its commands may attach the container.
-func (b *discoveryBed) attachAsksFirst(m *composeBed) {
-	serveByCtr(m.node, "hidden", map[string]string{"stellar.io/network": "default"})
+func (b *discoveryBed) attachAsksFirst(m *node) {
+	serveByCtr(m, "hidden", map[string]string{"stellar.io/network": "default"})
 	const attach = "stellar endpoint attach hidden "
 	m.says("/", attach+"--network public --dry-run", 0, "make them public: hidden.")
 	m.says("/", attach+"--network default --dry-run", 0, "no network with discovery")
@@ -162,10 +162,10 @@ func TestDiscoveryHidesStrayCopy(t *testing.T) {
 	b.server.cli("network", "set", b.network, "--discovery")
 	onServer.plain("-f", "compose.yaml", "up", "-d", "db")
 	onServer.plain("up", "-d", "--scale", "web=2", "web")
-	b.lists(b.home.node, "shop-db-1@b", "shop-web-1@a", "shop-web-2@a")
-	if out, err := b.at(b.home.node, "events", "--since", "1", "--until", "0s", "-f", "container=shop-db-1", "-f", "event=start"); err != nil || out != "" {
+	b.lists(b.home, "shop-db-1@b", "shop-web-1@a", "shop-web-2@a")
+	if out, err := b.at(b.home, "events", "--since", "1", "--until", "0s", "-f", "container=shop-db-1", "-f", "event=start"); err != nil || out != "" {
 		t.Errorf("the copy was listed for a moment: %s, %v", out, err)
 	}
 	onServer.compose("up", "-d", "db")
-	b.lists(b.home.node, "shop-db-1@a", "shop-db-1@b", "shop-web-1@a", "shop-web-2@a")
+	b.lists(b.home, "shop-db-1@a", "shop-db-1@b", "shop-web-1@a", "shop-web-2@a")
 }

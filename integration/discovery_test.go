@@ -61,7 +61,7 @@ const (
 func TestDiscoveryWithTraefik(t *testing.T) {
 	t.Parallel()
 	b := newDiscoveryBed(t)
-	b.server.machine.installFirewalls().sh("ufw allow 9640; ufw --force enable")
+	b.server.installFirewalls().sh("ufw allow 9640; ufw --force enable")
 	if mount := filepath.Dir(b.server.discoverySocket("public")) + ":/run/discovery:ro"; !strings.Contains(b.created.stderr, mount) {
 		t.Errorf("network create does not print the mount %s: %v", mount, b.created)
 	}
@@ -74,7 +74,7 @@ func TestDiscoveryWithTraefik(t *testing.T) {
 	b.serves(vaultURL, "vault")
 	b.serves("http://example.com:7000/", "raw")
 	b.serves("https://side.example.com/", "side")
-	b.lists(b.home.node, "traefik-traefik-1@a", "apps-vault-1@b", "apps-raw-1@b", "apps-side-1@b", "wiki-wiki-1@b")
+	b.lists(b.home, "traefik-traefik-1@a", "apps-vault-1@b", "apps-raw-1@b", "apps-side-1@b", "wiki-wiki-1@b")
 	b.comparesWithDockerd()
 
 	b.underLoad(map[string]string{vaultURL: "vault"}, func() {
@@ -96,7 +96,7 @@ func TestDiscoveryWithTraefik(t *testing.T) {
 }
 
 // startWiki starts the wiki project of examples/traefik on m. The wiki answers HTTP requests with the given text.
-func (b *discoveryBed) startWiki(m *dockerBed, text string) *composeDir {
+func (b *discoveryBed) startWiki(m *node, text string) *composeDir {
 	file := strings.Replace(traefikExample(b.t, "wiki/compose.yaml"), "image: docker.io/library/nginx:alpine", "<<: *server\n    environment: [WHO]", 1)
 	wiki := m.project("wiki", composeServer+file)
 	wiki.write(".env", "WHO="+text+"\n")
@@ -111,7 +111,7 @@ func (b *discoveryBed) restartAgents() {
 	if err := b.server.stopAgent(syscall.SIGTERM); err != nil {
 		b.t.Fatal(err)
 	}
-	for _, m := range []*dockerBed{b.server, b.home} {
+	for _, m := range []*node{b.server, b.home} {
 		m.startAgent()
 		m.awaitReady()
 		name := "after-" + m.name
@@ -128,7 +128,7 @@ func (b *discoveryBed) leavesOutLargeLabels() {
 		}
 		return nil
 	})
-	if out, err := b.at(b.server.node, "container", "inspect", "bulky"); err == nil {
+	if out, err := b.at(b.server, "container", "inspect", "bulky"); err == nil {
 		b.t.Errorf("the container is listed: %.200s", out)
 	}
 }
@@ -137,7 +137,7 @@ func (b *discoveryBed) leavesOutLargeLabels() {
 // again, and checks that Traefik finds the new socket without a restart.
 func (b *discoveryBed) switchesOffAndOn() {
 	b.server.cli("network", "set", "public", "--discovery=false")
-	for _, n := range []*node{b.server.node, b.home.node} {
+	for _, n := range []*node{b.server, b.home} {
 		for _, path := range []string{n.discoverySocket("public"), filepath.Join(n.dir, "data", "discovery.json")} {
 			n.eventually(path+" is deleted", func() error {
 				if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {

@@ -12,14 +12,13 @@ import (
 
 // adoptionBed is a machine whose projects run on plain Docker before Stellar takes them over.
 type adoptionBed struct {
-	*dockerBed
+	*node
 	proxy dockerProxy
 }
 
 func newAdoptionBed(t *testing.T, packages string) *adoptionBed {
-	b, d := &adoptionBed{}, newDockerdOf(t, packages)
-	b.proxy.serve(d)
-	b.dockerBed = newInternet(t).newDockerBedOf(d, nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
+	b := &adoptionBed{}
+	b.node = newLab(t).newNode(nodeOptions{docker: packages, prepareDocker: b.proxy.serve}).atPublic(1)
 	b.initCluster()
 	return b
 }
@@ -45,7 +44,7 @@ func (b *adoptionBed) doesNoHarm() {
 }
 
 // startTimes returns the name and start time of each running container. Tests compare two results to detect restarts.
-func (b *dockerBed) startTimes() string {
+func (b *node) startTimes() string {
 	b.t.Helper()
 	return b.docker(append([]string{"inspect", "--format", "{{.Name}} {{.State.StartedAt}}"}, strings.Fields(b.docker("ps", "--quiet"))...)...)
 }

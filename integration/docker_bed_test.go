@@ -19,7 +19,7 @@ const engineImage = "localhost/base"
 // engineBed is a node with Docker or podman, which run only in the node's network namespace and
 // private system folders, and a second node whose containers ctr makes.
 type engineBed struct {
-	*nerdctlBed
+	*node
 	peer   *node
 	client string // the engine's command
 }
@@ -40,7 +40,8 @@ func newEngineBed(t *testing.T, engine string) *engineBed {
 
 	lan := testx.NewLAN(t, 2)
 	a := newNode(t, lan, 0, nodeOptions{through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}})
-	b := &engineBed{nerdctlBed: &nerdctlBed{node: a, dir: dir}, peer: newNode(t, lan, 1, nodeOptions{}), client: "/usr/bin/" + engine}
+	a.folders = dir
+	b := &engineBed{node: a, peer: newNode(t, lan, 1, nodeOptions{}), client: "/usr/bin/" + engine}
 	officeResolver(t, lan.Outside, "192.0.2.254:53", []byte{192, 0, 2, 254})
 	a.background(lan.Outside, probe, "respond", "nas", "80")
 	a.startDNS(resolvConf)
@@ -51,7 +52,7 @@ func newEngineBed(t *testing.T, engine string) *engineBed {
 // within runs a program on the node, without the settings of this machine's user: DOCKER_HOST or a
 // context would lead to another engine.
 func (b *engineBed) within(args ...string) (string, error) {
-	return b.nerdctlBed.within(append([]string{"env", "-i", "HOME=" + b.dir, "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, args...)...)
+	return b.node.within(append([]string{"env", "-i", "HOME=" + b.folders, "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, args...)...)
 }
 
 // sh runs a program on the node and returns its trimmed output.

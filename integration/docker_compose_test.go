@@ -35,8 +35,8 @@ networks: {jobs: {}}
 // TestDockerCommands types compose's commands on one machine that has Docker and nerdctl.
 func TestDockerCommands(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	b := in.newDockerBed(nodeOptions{version: testx.V2}, func(m *machine) *machine { return m.atPublic(1) })
+	in := newLab(t)
+	b := in.newNode(nodeOptions{docker: debianDocker, version: testx.V2}).atPublic(1)
 	officeResolver(t, in.lan.Outside, "192.0.2.254:53", []byte{192, 0, 2, 254})
 	b.startAgent()
 	r := b.outputAgreeing(b.command("/", binary, "cluster", "init"))
@@ -54,7 +54,7 @@ func TestDockerCommands(t *testing.T) {
 	dockerBesideNerdctl(b, p)
 }
 
-func dockerPassesThrough(b *dockerBed, p *composeDir) {
+func dockerPassesThrough(b *node, p *composeDir) {
 	t := b.t
 	p.compose("build")
 	if b.docker("images", "-q", "tools-built") == "" {
@@ -103,7 +103,7 @@ func dockerPassesThrough(b *dockerBed, p *composeDir) {
 	}
 }
 
-func dockerFindsFiles(b *dockerBed, p *composeDir) {
+func dockerFindsFiles(b *node, p *composeDir) {
 	t := b.t
 	p.write("more.yaml", `services: {web: {environment: {WHO: "more-${SUFFIX}"}}}`)
 	p.write(".env", "COMPOSE_FILE=compose.yaml:more.yaml\r\nSUFFIX=env\r\n")
@@ -134,7 +134,7 @@ func dockerFindsFiles(b *dockerBed, p *composeDir) {
 	}
 }
 
-func dockerWithoutAgent(b *dockerBed, p *composeDir) {
+func dockerWithoutAgent(b *node, p *composeDir) {
 	t, before := b.t, b.docker("ps", "-q")
 	if err := b.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func dockerWithoutAgent(b *dockerBed, p *composeDir) {
 	b.gets("tools-resolving-1", map[string]string{"web.tools-default.stellar.internal": "own"})
 }
 
-func dockerExternal(b *dockerBed) {
+func dockerExternal(b *node) {
 	uses := func(network string) *composeDir {
 		return b.project("uses-"+network, composeServer+"services: {user: {<<: *server, networks: [n]}}\nnetworks: {n: {external: true, name: "+network+"}}\n")
 	}
@@ -171,7 +171,7 @@ func dockerExternal(b *dockerBed) {
 	uses("mixed").refuses(7, "internal: false in Docker", "up", "-d")
 }
 
-func dockerRun(b *dockerBed) {
+func dockerRun(b *node) {
 	run := func(args ...string) composeResult {
 		return b.output(b.command("/", binary, append([]string{"run"}, args...)...))
 	}
@@ -189,10 +189,11 @@ func dockerRun(b *dockerBed) {
 	}
 }
 
-func dockerBesideNerdctl(b *dockerBed, p *composeDir) {
+func dockerBesideNerdctl(b *node, p *composeDir) {
 	t := b.t
 	b.env = append(b.env, b.daemon.env()[0]+":"+filepath.Dir(testx.Nerdctl(t)))
-	(&composeBed{node: b.node, nerdctl: testx.Nerdctl(t), env: b.env}).removeAtEnd()
+	b.nerdctl = testx.Nerdctl(t)
+	b.removeAtEnd()
 	if r := p.compose("ps"); !strings.Contains(r.stdout, "tools-web-1") {
 		t.Errorf("ps of Docker's project: %v", r)
 	}

@@ -14,7 +14,7 @@ import (
 
 // dockerConsole is a machine with Docker on which a test types shell commands.
 type dockerConsole struct {
-	*dockerBed
+	*node
 	shop *composeDir // the working directory
 }
 
@@ -65,7 +65,7 @@ func (c dockerConsole) wantInterfaces(container string, want int) {
 func TestDockerConnectCommands(t *testing.T) {
 	t.Parallel()
 	p := newDockerPair(t, "")
-	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	p.home.joinAt(p.server, "192.0.2.1")
 	const file = composeServer + "services: {web: {<<: *server, environment: {WHO: web}}, db: {<<: *server, environment: {WHO: db}}}"
 	server, home := dockerConsole{p.server, p.server.project("shop", file)}, dockerConsole{p.home, p.home.project("shop", file)}
 	home.refusesToConnect(server)
@@ -161,7 +161,7 @@ func (c dockerConsole) createsMissingNetworks(server dockerConsole) {
 	server.types("docker rm -f store; stellar docker disconnect back", 0)
 
 	const file = composeServer + "services: {web: {<<: *server, environment: {WHO: web}}, db: {<<: *server, environment: {WHO: db}}}"
-	here, there := dockerConsole{c.dockerBed, c.project("wiki", file)}, dockerConsole{server.dockerBed, server.project("wiki", file)}
+	here, there := dockerConsole{c.node, c.project("wiki", file)}, dockerConsole{server.node, server.project("wiki", file)}
 	there.types("docker compose up -d db; stellar docker connect wiki_default", 0)
 	here.followsHint(here.types("stellar docker connect wiki_default", 7, "--join"), "stellar docker connect")
 	if out := here.types("docker network inspect wiki_default >/dev/null && docker compose up -d web", 0); strings.Contains(out, "not created") {
@@ -178,7 +178,7 @@ func (c dockerConsole) createsMissingNetworks(server dockerConsole) {
 // cluster. Only --join may make them one project.
 func (c dockerConsole) keepsNamesakesApart(server dockerConsole) {
 	const file = composeServer + "services: {ui: {<<: *server}}\nnetworks: {default: {name: tools, external: true}}"
-	here, there := dockerConsole{c.dockerBed, c.project("panel", file)}, dockerConsole{server.dockerBed, server.project("panel", file)}
+	here, there := dockerConsole{c.node, c.project("panel", file)}, dockerConsole{server.node, server.project("panel", file)}
 	there.types("docker network create tools; docker compose up -d; stellar docker connect tools", 0)
 	here.types("docker network create tools; docker compose up -d", 0)
 	here.types("stellar docker connect tools --dry-run", 0, "these names in the network tools: panel-ui-1, ui;")

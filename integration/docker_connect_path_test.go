@@ -45,7 +45,7 @@ func TestConnectedAddresses(t *testing.T) {
 	server, home := h.server, h.home
 	image := imageWith(t, socatImage, "socat", "nft")
 	image = withFile(withFile(withFile(image, "bin/servers", boundServers), "bin/answer", answerScript), "bin/firewall", onLinkFirewall)
-	for _, b := range []*dockerBed{server, home} {
+	for _, b := range []*node{server, home} {
 		b.daemon.load(image)
 		b.docker("network", "create", "front")
 		b.docker("network", "create", "--internal", "back")
@@ -58,7 +58,7 @@ func TestConnectedAddresses(t *testing.T) {
 	server.docker("run", "-d", "--name", "app", "--network", "front", "--network", "back", testx.ProbeName, "/bin/probe", "respond", "app", "80")
 	server.docker("run", "-d", "--name", "shell", "--network", "container:app", socatImage, "sleep", "infinity")
 	webBefore, appBefore := home.namespaceState("web"), server.namespaceState("app")
-	for _, b := range []*dockerBed{home, server} {
+	for _, b := range []*node{home, server} {
 		b.stellarDocker("connect", "front", "back")
 	}
 
@@ -134,7 +134,7 @@ func (h *dockerHosts) checkFindsContainerFilters() {
 }
 
 // namespaceState lists a container's addresses, routes, routing rules, nftables tables, and the DNS relay's sockets.
-func (b *dockerBed) namespaceState(container string) string {
+func (b *node) namespaceState(container string) string {
 	b.t.Helper()
 	return b.inNamespaceOf(container, "ip -4 -br addr; ip -4 route show table all; ip rule; ip -6 rule; nft list tables; ss -Hlntu sport = 147")
 }

@@ -20,20 +20,20 @@ services:
 // can be recreated while the agent is stopped.
 func TestDockerFastPath(t *testing.T) {
 	t.Parallel()
-	in, o := newInternet(t), nodeOptions{config: fastPathConfig}
+	in, o := newLab(t), nodeOptions{docker: debianDocker, config: fastPathConfig}
 	site := in.newSite(10)
-	first := in.newDockerBed(o, func(m *machine) *machine { return m.atSite(site, 11) })
-	second := in.newDockerBed(o, func(m *machine) *machine { return m.atSite(site, 12) })
+	first := in.newNode(o).atSite(site, 11)
+	second := in.newNode(o).atSite(site, 12)
 	first.initCluster()
 	second.startAgent()
-	second.machine.joinAt(first.machine, "192.168.1.11")
+	second.joinAt(first, "192.168.1.11")
 	project := first.project("fast", fastProject)
 	project.compose("up", "-d", "web", "app")
 	second.project("fast", fastProject).compose("up", "-d", "--join", "db")
-	first.takes("direct", second.node)
-	second.takes("direct", first.node)
+	first.takes("direct", second)
+	second.takes("direct", first)
 
-	for from, bed := range map[string]*dockerBed{"fast-app-1": first, "fast-db-1": second} {
+	for from, bed := range map[string]*node{"fast-app-1": first, "fast-db-1": second} {
 		bed.gets(from, map[string]string{"web": "web", "192.168.1.11:8080": "web"})
 		_, before := first.fastPath()
 		bed.gets(from, map[string]string{"web": "web"})

@@ -15,20 +15,20 @@ import (
 // and the home machine is behind a NAT.
 type dockerHosts struct {
 	t            *testing.T
-	server, home *dockerBed
+	server, home *node
 	client       visitor
 }
 
 // newDockerHosts starts both machines and joins them into a cluster. The last argument selects the Docker version.
 func newDockerHosts(t *testing.T, packages string) *dockerHosts {
-	in, images := newInternet(t), nodeOptions{images: []testx.Image{testx.MustProbe(t)}}
+	in, images := newLab(t), nodeOptions{docker: packages, images: []testx.Image{testx.MustProbe(t)}}
 	h := &dockerHosts{t: t}
-	h.server = in.newDockerBedOf(newDockerdOf(t, packages), images, func(m *machine) *machine { return m.atPublic(1) })
-	h.home = in.newDockerBedOf(newDockerdOf(t, packages), images, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	h.server = in.newNode(images).atPublic(1)
+	h.home = in.newNode(images).atSite(in.newSite(10), 12)
 	h.client = in.newVisitor(77)
 	h.server.initCluster()
 	h.home.startAgent()
-	h.home.machine.joinAt(h.server.machine, "192.0.2.1")
+	h.home.joinAt(h.server, "192.0.2.1")
 	return h
 }
 
@@ -52,8 +52,8 @@ func ufwDockerRules(t *testing.T, packages string) {
 	h := newDockerHosts(t, packages)
 	server, home := h.server, h.home
 	shells := map[string]*firewalls{}
-	for _, b := range []*dockerBed{server, home} {
-		shells[b.name] = b.machine.installFirewalls()
+	for _, b := range []*node{server, home} {
+		shells[b.name] = b.installFirewalls()
 		shells[b.name].appendToUfw(ufwDockerReturns + ufwDockerDrops)
 		shells[b.name].sh("ufw allow 9640; ufw --force enable")
 	}
@@ -86,7 +86,7 @@ func ufwDockerRules(t *testing.T, packages string) {
 	server.docker("network", "create", "another") // This makes Docker 26 move its iptables rules to the top of the chain.
 	connected()
 	server.daemon.stop(syscall.SIGTERM)
-	server.daemon.start(server.node)
+	server.daemon.start(server)
 	connected()
 	h.client.gets("tcp", "192.0.2.1:7000", "game 7000")
 	server.awaitNoFindings()
@@ -131,7 +131,7 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 	h := newDockerHosts(t, packages)
 	server, home := h.server, h.home
 	server.cli("network", "create", "proxy", "--docker")
-	for _, b := range []*dockerBed{server, home} {
+	for _, b := range []*node{server, home} {
 		b.eventually("Docker has the network", func() error { _, err := b.daemon.do("network", "inspect", "proxy"); return err })
 		b.docker("network", "create", "aaa") // Docker gives the default route to the network whose name sorts first
 	}
@@ -172,7 +172,7 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 		t.Errorf("a restart of the agent has lost %d of %d datagrams", missing, sent)
 	}
 
-	for _, b := range []*dockerBed{server, home} {
+	for _, b := range []*node{server, home} {
 		if err := b.stopAgent(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
@@ -187,7 +187,7 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 	}
 	visitor{t, server.host, ""}.getsNothing("tcp", "127.0.0.1:"+ports["local"])
 
-	for b, name := range map[*dockerBed]string{server: "local", home: "beside"} {
+	for b, name := range map[*node]string{server: "local", home: "beside"} {
 		b.startAgent()
 		b.docker("start", name)
 	}
@@ -197,7 +197,7 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 }
 
 // startResponder runs a container that answers on port 7000 with its name.
-func (b *dockerBed) startResponder(name string, flags ...string) {
+func (b *node) startResponder(name string, flags ...string) {
 	b.t.Helper()
 	run := append([]string{"run", "-d", "--stop-signal", "KILL", "--name", name}, flags...)
 	b.docker(append(run, testx.ProbeName, "/bin/probe", "respond", name, "7000")...)
@@ -205,7 +205,7 @@ func (b *dockerBed) startResponder(name string, flags ...string) {
 
 // giveAddressAway stops the named container and starts a new container in the given network. The new container must
 // receive the stopped container's address.
-func (b *dockerBed) giveAddressAway(name, network string) {
+func (b *node) giveAddressAway(name, network string) {
 	b.t.Helper()
 	addressOf := func(name string) netip.Addr {
 		return netip.MustParseAddr(b.docker("inspect", "-f", "{{.NetworkSettings.Networks."+network+".IPAddress}}", name))

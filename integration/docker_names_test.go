@@ -21,9 +21,9 @@ func TestDockerNames(t *testing.T) {
 	if out, err := exec.Command("musl-gcc", "-static", "-o", musl, "testdata/lookup.c").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	in := newInternet(t)
+	in := newLab(t)
 	serveResolvers(t, in)
-	b := in.newDockerBed(nodeOptions{images: []testx.Image{imageWith(t, "resolvers", "getent", "dnsmasq")}}, func(m *machine) *machine { return m.atPublic(1) })
+	b := in.newNode(nodeOptions{docker: debianDocker, images: []testx.Image{imageWith(t, "resolvers", "getent", "dnsmasq")}}).atPublic(1)
 	b.useResolver(otherResolver) // as `dns` in daemon.json would: Stellar's server has another
 	b.startDNS("nameserver " + hostResolver + "\n")
 	b.startAgent("--init")
@@ -73,7 +73,7 @@ func TestDockerNames(t *testing.T) {
 }
 
 // dockerTakesPort53 starts a resolver at port 53 of all addresses after Stellar's. TestNamesOfInternalNetwork has the other order.
-func (b *dockerBed) dockerTakesPort53(namesWork func()) {
+func (b *node) dockerTakesPort53(namesWork func()) {
 	b.docker("run", "-d", "--name", "filter", "-p", "53:53/udp", "-p", "53:53/tcp", "resolvers", "dnsmasq", "-dRh", "--user=", "--group=", "--host-record=lan.test,192.0.2.80")
 	b.eventually("the filter answers", func() error {
 		if out, err := b.outside.Output("busybox", "nslookup", "-type=a", "lan.test.", "192.0.2.1"); !strings.Contains(out, "192.0.2.80") {
@@ -90,7 +90,7 @@ func (b *dockerBed) dockerTakesPort53(namesWork func()) {
 
 // cacheKeepsOverride asks a caching dnsmasq in a container for a private name's IPv4 address, after other types for which
 // the upstream resolver answers NXDOMAIN.
-func (b *dockerBed) cacheKeepsOverride() {
+func (b *node) cacheKeepsOverride() {
 	const name, address = "print.private.example.", "192.0.2.77"
 	b.cli("dns", "set", "*.private.example", address)
 	for _, flag := range []string{"--network=mesh", "--label=stellar.io/network=true"} {
@@ -116,7 +116,7 @@ func (b *dockerBed) cacheKeepsOverride() {
 }
 
 // checkAsksAsDocker breaks one container's names, and keeps another container from starting.
-func (b *dockerBed) checkAsksAsDocker() {
+func (b *node) checkAsksAsDocker() {
 	b.docker("run", "-d", "--name", "flushed", "--network", "mesh", testx.BusyboxName, "sleep", "infinity")
 	b.gets("flushed", nil)
 	b.host.Run(b.t, "nsenter", "--target", b.docker("inspect", "-f", "{{.State.Pid}}", "flushed"), "--net", "nft", "delete table ip stellar-dns")

@@ -22,7 +22,7 @@ func newDatabaseImage(t *testing.T) testx.Image {
 
 // stack writes a project whose database answers with the machine's name. If network is not empty, the project uses only
 // that external network.
-func (b *dockerBed) stack(name, network string) *composeDir {
+func (b *node) stack(name, network string) *composeDir {
 	file := composeServer + fmt.Sprintf("services: {app: {<<: *server}, db: {<<: *server, image: %q, environment: [WHO=%s]}}\n", databaseImage, b.name)
 	if network != "" {
 		file += "networks: {default: {name: " + network + ", external: true}}\n"
@@ -60,7 +60,7 @@ func TestProjectsOfOneNameStayApart(t *testing.T) {
 	images := []testx.Image{newDatabaseImage(t)}
 	p := newPlainDockerPair(t, newDocker, images)
 	p.createMesh()
-	machines, shop := []*dockerBed{p.server, p.home}, map[*dockerBed]*composeDir{}
+	machines, shop := []*node{p.server, p.home}, map[*node]*composeDir{}
 	for _, m := range machines {
 		shop[m] = m.stack("shop", "mesh")
 		shop[m].plain("up", "-d")
@@ -82,7 +82,7 @@ func TestProjectsOfOneNameStayApart(t *testing.T) {
 	p.home.docker("update", "--restart", "always", "shop-app-1")
 	p.home.docker("stop", "shop-db-1")
 	p.home.powerOff()
-	p.home.powerOn(true)
+	p.home.powerOnWithDocker(true)
 	p.server.startsServer("marker", "--network", "mesh")
 	p.home.fetches("shop-app-1", "marker", "marker@"+p.server.name)
 	p.home.fetchesNothing("db", "shop-app-1")
@@ -96,9 +96,9 @@ func TestProjectsOfOneNameStayApart(t *testing.T) {
 	p.server.fetches("shop-app-1", "db", p.home.name)
 
 	t.Log("a third machine")
-	third := p.in.newDockerBedOf(newDockerd(t), nodeOptions{images: images}, func(m *machine) *machine { return m.atSite(p.site, 13) })
+	third := p.in.newNode(nodeOptions{docker: debianDocker, images: images}).atSite(p.site, 13)
 	third.startAgent()
-	third.machine.joinAt(p.server.machine, "192.0.2.1")
+	third.joinAt(p.server, "192.0.2.1")
 	third.awaitDockerNetwork("mesh")
 	third.stack("shop", "mesh").plain("up", "-d")
 	for _, m := range machines {
@@ -113,7 +113,7 @@ func TestProjectsOfOneNameStayApart(t *testing.T) {
 func (p *plainDockerPair) keepsApart(project string) {
 	p.t.Helper()
 	app, db := project+"-app-1", project+"-db-1"
-	for m, other := range map[*dockerBed]*dockerBed{p.server: p.home, p.home: p.server} {
+	for m, other := range map[*node]*node{p.server: p.home, p.home: p.server} {
 		m.awaitName(db, m.name, other.name)
 		m.fetches(app, "db", m.name)
 		m.docker("stop", db)
@@ -127,18 +127,18 @@ func (p *plainDockerPair) keepsApart(project string) {
 // createMesh creates the managed network mesh on both machines.
 func (p *plainDockerPair) createMesh() {
 	p.t.Helper()
-	p.server.composeBed.says("/", "stellar network create mesh --docker", 0)
+	p.server.says("/", "stellar network create mesh --docker", 0)
 	p.server.awaitDockerNetwork("mesh")
 	p.home.awaitDockerNetwork("mesh")
 }
 
-func (b *dockerBed) awaitDockerNetwork(name string) {
+func (b *node) awaitDockerNetwork(name string) {
 	b.t.Helper()
 	b.eventually("Docker has the network "+name, func() error { _, err := b.daemon.do("network", "inspect", name); return err })
 }
 
 // awaitName waits until this machine's DNS server has a name, for each of the given nodes.
-func (b *dockerBed) awaitName(name string, nodes ...string) {
+func (b *node) awaitName(name string, nodes ...string) {
 	b.t.Helper()
 	b.eventually("the name "+name+" is known", func() error {
 		out, err := b.run("dns", "ls")

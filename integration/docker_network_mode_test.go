@@ -60,7 +60,7 @@ func (b *discoveryBed) explainsSidecar() {
 	server.awaitName("media-vpn-1")
 	home.docker("run", "-d", "--name", "exporter", "--network", "container:media-vpn-1", "--stop-signal", "SIGKILL", testx.BusyboxName, "sleep", "infinity")
 
-	for _, m := range []*dockerBed{home, server} {
+	for _, m := range []*node{home, server} {
 		for _, sidecar := range []string{"torrent", "media-torrent-1", "exporter"} {
 			m.awaitTrace(sidecar, "sonarr:80", "", "shares the network of media-vpn-1", ":80 is open")
 		}
@@ -165,7 +165,7 @@ func (b *discoveryBed) explainsProgramsOnEth0() {
 }
 
 // openSocket opens a socket in a container's network namespace until the test ends, and lets bind set it up.
-func (b *dockerBed) openSocket(container string, family, kind, protocol int, bind func(fd int, eth0 *net.Interface) error) (fd int) {
+func (b *node) openSocket(container string, family, kind, protocol int, bind func(fd int, eth0 *net.Interface) error) (fd int) {
 	b.t.Helper()
 	ns, err := netns.GetFromPath("/proc/" + b.docker("inspect", "-f", "{{.State.Pid}}", container) + "/ns/net")
 	if err != nil {

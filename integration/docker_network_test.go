@@ -27,16 +27,16 @@ volumes: {data: {}}
 // dockerPair is a server with ufw and a machine behind a NAT, both with Docker.
 type dockerPair struct {
 	t            *testing.T
-	server, home *dockerBed
+	server, home *node
 	ufw          *firewalls
 }
 
 // newDockerPair starts the agents, which are the program build unless that is "". The home machine has not joined yet.
 func newDockerPair(t *testing.T, build string) *dockerPair {
-	in, p := newInternet(t), &dockerPair{t: t}
-	p.server = in.newDockerBed(nodeOptions{build: build}, func(m *machine) *machine { return m.atPublic(1) })
-	p.home = in.newDockerBed(nodeOptions{build: build}, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
-	p.ufw = p.server.machine.installFirewalls()
+	in, p := newLab(t), &dockerPair{t: t}
+	p.server = in.newNode(nodeOptions{docker: debianDocker, build: build}).atPublic(1)
+	p.home = in.newNode(nodeOptions{docker: debianDocker, build: build}).atSite(in.newSite(10), 12)
+	p.ufw = p.server.installFirewalls()
 	p.ufw.sh("ufw allow 9640; ufw --force enable")
 	p.server.startAgent()
 	p.server.cli("cluster", "init", "--network", "auto")
@@ -45,8 +45,8 @@ func newDockerPair(t *testing.T, build string) *dockerPair {
 	return p
 }
 
-// addresses returns both addresses of a container in each of its networks.
-func (b *dockerBed) addresses(name string) (list []string) {
+// dockerAddresses returns both addresses of a container in each of its networks.
+func (b *node) dockerAddresses(name string) (list []string) {
 	for _, e := range b.endpointsOf(name) {
 		list = append(list, e.Address.String(), e.DockerAddress.String())
 	}
@@ -54,12 +54,12 @@ func (b *dockerBed) addresses(name string) (list []string) {
 }
 
 // interfaces returns the number of a container's interfaces, without the loopback.
-func (b *dockerBed) interfaces(name string) int {
+func (b *node) interfaces(name string) int {
 	return len(strings.Split(b.docker("exec", name, "ip", "-4", "-o", "addr"), "\n")) - 1
 }
 
 // answered returns the hosts that answer a ping from a container. It needs no agent.
-func (b *dockerBed) answered(container string, hosts ...string) []string {
+func (b *node) answered(container string, hosts ...string) []string {
 	script := "for host; do timeout 1 ping -c1 $host >/dev/null 2>&1 && echo $host & done; wait"
 	return slices.Sorted(slices.Values(strings.Fields(b.docker(append([]string{"exec", container, "sh", "-c", script, "sh"}, hosts...)...))))
 }
@@ -69,7 +69,7 @@ func TestDockerNetworks(t *testing.T) {
 	t.Parallel()
 	p := newDockerPair(t, "")
 	p.server.cli("network", "create", "mesh", "--docker")
-	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	p.home.joinAt(p.server, "192.0.2.1")
 	p.home.docker("network", "inspect", "mesh") // joinAt has waited for the node to be ready.
 	p.stacksMeet()
 	p.nameIsTaken()
@@ -85,9 +85,9 @@ func TestDockerNetworks(t *testing.T) {
 	p.ufw.sh("ufw reload")
 	p.isProtected("after ufw reload")
 	server.daemon.stop(syscall.SIGTERM)
-	server.daemon.start(server.node)
+	server.daemon.start(server)
 	p.isProtected("after a restart of dockerd")
-	web, db := server.addresses("shop-web-1"), server.addresses("shop-db-1")
+	web, db := server.dockerAddresses("shop-web-1"), server.dockerAddresses("shop-db-1")
 	if err := server.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +110,7 @@ func TestDockerNetworks(t *testing.T) {
 
 // stacksMeet follows the manual's lines for Portainer, on a machine that has joined after the network was created.
 func (p *dockerPair) stacksMeet() {
-	for name, b := range map[string]*dockerBed{"left": p.server, "right": p.home} {
+	for name, b := range map[string]*node{"left": p.server, "right": p.home} {
 		b.docker("network", "prune", "--force")
 		b.eventually("Docker has the network", func() error { _, err := b.daemon.do("network", "inspect", "mesh"); return err })
 		b.project(name, composeServer+"services: {"+name+": {<<: *server, environment: {WHO: "+name+"}, restart: always}}\nnetworks:\n  default: {name: mesh, external: true}\n").plain("up", "-d")
@@ -160,7 +160,7 @@ func (p *dockerPair) firstMove() {
 func (p *dockerPair) toolsSeeThem() {
 	t, server := p.t, p.server
 	p.home.gets("shop-app-1", map[string]string{"web": "web", "db": "db"})
-	for _, address := range server.addresses("shop-web-1") {
+	for _, address := range server.dockerAddresses("shop-web-1") {
 		if out, err := p.home.run("trace", "shop-app-1", address); err != nil {
 			t.Errorf("trace to %s: %v\n%s", address, err, out)
 		}
@@ -169,7 +169,7 @@ func (p *dockerPair) toolsSeeThem() {
 		t.Errorf("trace across the isolation: %v\n%s", err, out)
 	}
 	p.home.cli("ping", "--from", "shop-app-1", "-c", "1", "shop-db-1")
-	for _, b := range []*dockerBed{server, p.home} {
+	for _, b := range []*node{server, p.home} {
 		b.eventually("check finds nothing", func() error {
 			if out := b.checkOutput(); !strings.Contains(out, `"items": []`) {
 				return errors.New(out)
@@ -191,7 +191,7 @@ func (p *dockerPair) toolsSeeThem() {
 func (p *dockerPair) isProtected(when string) {
 	p.t.Helper()
 	p.home.gets("shop-app-1", map[string]string{"web": "web", "db": "db"})
-	web, db := p.server.addresses("shop-web-1"), p.server.addresses("shop-db-1")
+	web, db := p.server.dockerAddresses("shop-web-1"), p.server.dockerAddresses("shop-db-1")
 	p.isClosed(when, web, db)
 	p.server.cli("network", "allow", "mesh", "shop-front", "--port", "tcp/80")
 	p.home.gets("right-right-1", map[string]string{web[0]: "web", web[1]: "web", "web.shop-front": "web"})
@@ -215,7 +215,7 @@ func (p *dockerPair) isClosed(when string, web, db []string) {
 		}
 	}
 	for _, address := range all {
-		script := fmt.Sprintf("ip route replace %s via 192.0.2.1 dev %s onlink; timeout 0.5 busybox wget -qO- http://%[1]s", address, p.server.machine.port)
+		script := fmt.Sprintf("ip route replace %s via 192.0.2.1 dev %s onlink; timeout 0.5 busybox wget -qO- http://%[1]s", address, p.server.port)
 		if _, err := p.server.outside.Output("sh", "-c", script); err == nil {
 			p.t.Errorf("%s, a stranger reaches %s", when, address)
 		}
@@ -231,7 +231,7 @@ func TestDockerProjectMoves(t *testing.T) {
 	t.Parallel()
 	old := release{"6624efa2", 3}.build(t)
 	p := newDockerPair(t, old)
-	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	p.home.joinAt(p.server, "192.0.2.1")
 	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)
 	oldUp := func(d *composeDir, args ...string) {
 		if r := d.output(d.command(d.path, old, append([]string{"compose", "up", "-d"}, args...)...)); r.code != 0 {
@@ -252,7 +252,7 @@ func TestDockerProjectMoves(t *testing.T) {
 		}
 	}
 	works("release 6624efa2", 2, 4)
-	upgradeInOneStep((*machine).startUpgraded, p.server.machine, p.home.machine)
+	upgradeInOneStep((*node).startUpgraded, p.server, p.home)
 	works("the upgrade", 2, 4)
 	atServer.compose("up", "-d")
 	works("the server's move", 2, 4)

@@ -38,7 +38,7 @@ volumes: {data: {}}
 // TestComposeWithDocker: a project's services get their networks and names, and `down` removes the networks.
 func TestComposeWithDocker(t *testing.T) {
 	t.Parallel()
-	b := newInternet(t).newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
+	b := newLab(t).newNode(nodeOptions{docker: debianDocker}).atPublic(1)
 	b.startAgent()
 	b.cli("cluster", "init", "--network", "auto")
 	b.awaitReady()
@@ -66,18 +66,18 @@ func (d *composeDir) downOfDeletedService() {
 func TestDockerProject(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "musl-gcc")
-	in := newInternet(t)
-	server := in.newMachine(withCompose(t, nodeOptions{})).atPublic(1)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{nerdctl: true}).atPublic(1)
 	labelled := testx.MustBusybox(t).WithLabels("labelled", map[string]string{"stellar.io/hostname": "db"})
-	home := in.newDockerBed(nodeOptions{images: []testx.Image{labelled}}, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	home := in.newNode(nodeOptions{docker: debianDocker, images: []testx.Image{labelled}}).atSite(in.newSite(10), 12)
 	server.startAgent()
 	if out := server.cli("cluster", "init", "--network", "auto"); !strings.Contains(out, "10.64.0.0/12") {
 		t.Errorf("init --network auto:\n%s", out)
 	}
 	server.awaitReady()
 	home.startAgent()
-	home.machine.joinAt(server, "192.0.2.1")
-	atServer, atHome := newComposeBed(server.node).project("a", dockerProject), home.project("b", dockerProject)
+	home.joinAt(server, "192.0.2.1")
+	atServer, atHome := server.project("a", dockerProject), home.project("b", dockerProject)
 	musl := filepath.Join(t.TempDir(), "musl")
 	if out, err := exec.Command("musl-gcc", "-static", "-o", musl, "testdata/lookup.c").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -120,7 +120,7 @@ func TestDockerProject(t *testing.T) {
 }
 
 // silent checks that a container gets no answer to a ping of any of the hosts.
-func (b *composeBed) silent(container string, hosts ...string) {
+func (b *node) silent(container string, hosts ...string) {
 	b.t.Helper()
 	script := fmt.Sprintf("for host in %s; do timeout 1 ping -c1 $host >/dev/null 2>&1 && echo $host & done; wait; echo done", strings.Join(hosts, " "))
 	if out, err := b.shell(container, script); err != nil || strings.TrimSpace(out) != "done" {
@@ -129,7 +129,7 @@ func (b *composeBed) silent(container string, hosts ...string) {
 }
 
 // dockerGuests: Docker masquerades its own containers, which must not get the node's access to other nodes.
-func dockerGuests(home *dockerBed, server *machine) {
+func dockerGuests(home *node, server *node) {
 	server.cli("network", "create", "vault", "--internal")
 	open, closed := server.serve("open").Address, server.start("closed", "network", "vault").Address
 	server.eventually("the home machine reaches the internal network", func() error {
@@ -152,7 +152,7 @@ func dockerGuests(home *dockerBed, server *machine) {
 
 // dockerOverride checks that a plain `docker compose up` keeps a service in its connected network, with or without the
 // saved override. It also checks that `stellar check` notices the missing override.
-func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
+func dockerOverride(home *node, atHome, atServer *composeDir) {
 	t := home.t
 	if out := home.checkOutput(); strings.Contains(out, "compose-override") {
 		t.Errorf("check before the plain up:\n%s", out)
@@ -182,7 +182,7 @@ func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
 }
 
 // dockerLabels: the user's labels count, the image's do not, and `endpoint attach` outlasts a restart.
-func dockerLabels(home *dockerBed) {
+func dockerLabels(home *node) {
 	serve := []string{"sh", "-c", "echo $0 >/tmp/index.html; exec httpd -f -h /tmp"}
 	home.docker(append(append([]string{"run", "-d", "--name", "one", "-l", "stellar.io/network=true", "labelled"}, serve...), "one")...)
 	id := home.docker(append(append([]string{"run", "-d", "--name", "two", testx.BusyboxName}, serve...), "two")...)
@@ -198,7 +198,7 @@ func dockerLabels(home *dockerBed) {
 }
 
 // dockerHealthChooses: an unhealthy or paused app gives way to a healthy replica, and keeps its name without one.
-func dockerHealthChooses(home *dockerBed, atServer *composeDir) {
+func dockerHealthChooses(home *node, atServer *composeDir) {
 	lookUp := func(name string) string { return "nslookup -type=a " + name + ". | awk '/^Name/ {getline; print $2}'" }
 	leadsTo := func(containers ...string) {
 		atServer.t.Helper()

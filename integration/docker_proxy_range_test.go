@@ -39,8 +39,8 @@ func TestDockerProxyRange(t *testing.T) {
 func keepDockerRange(t *testing.T, network string) {
 	p := newDockerPair(t, "")
 	server, home := p.server, p.home
-	home.machine.joinAt(server.machine, "192.0.2.1")
-	for _, b := range []*dockerBed{server, home} {
+	home.joinAt(server, "192.0.2.1")
+	for _, b := range []*node{server, home} {
 		b.docker("network", "create", network)
 		b.docker("network", "create", "ordinary")
 		b.docker("run", "-d", "--name", "guest", "--restart", "always", "--stop-signal", "KILL", testx.BusyboxName, "sleep", "infinity")
@@ -74,8 +74,8 @@ func keepDockerRange(t *testing.T, network string) {
 		t.Helper()
 		server.gets("edge-edge-1", map[string]string{"cloud": "cloud", "wiki": "wiki", "192.0.2.1:7070": "host"})
 		home.gets("cloud-cloud-1", map[string]string{"edge": "edge"})
-		members := append(server.addresses("wiki-wiki-1"), home.addresses("cloud-cloud-1")...)
-		for _, b := range []*dockerBed{server, home} {
+		members := append(server.dockerAddresses("wiki-wiki-1"), home.dockerAddresses("cloud-cloud-1")...)
+		for _, b := range []*node{server, home} {
 			for _, outsider := range []string{"guest", "neighbor"} {
 				if got := b.answered(outsider, append(members, hostResolver)...); len(got) != 1 || got[0] != hostResolver {
 					t.Errorf("%s on %s reaches %v, want only the internet", outsider, b.name, got)
@@ -85,9 +85,9 @@ func keepDockerRange(t *testing.T, network string) {
 		server.eventually("check finds nothing", func() error { return clean(server.checkReport("--all-nodes")) })
 	}
 	works()
-	for _, b := range []*dockerBed{server, home} {
+	for _, b := range []*node{server, home} {
 		b.daemon.stop(syscall.SIGTERM)
-		b.daemon.start(b.node)
+		b.daemon.start(b)
 		b.docker("network", "create", "later") // Docker still finds a free subnet.
 	}
 	works()

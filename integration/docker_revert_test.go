@@ -160,7 +160,7 @@ func (b *adoptionBed) powerFailsDuringRevert() {
 	b.powerOff()
 	close(release)
 	<-ended
-	b.powerOn(false)
+	b.powerOnWithDocker(false)
 }
 
 // TestDockerUpgradeAndRevert checks that upgrading two agents from release 28fd888c restarts no container. It then runs
@@ -171,7 +171,7 @@ func TestDockerUpgradeAndRevert(t *testing.T) {
 	t.Parallel()
 	old := convertingRelease.build(t)
 	p := newDockerPair(t, old)
-	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	p.home.joinAt(p.server, "192.0.2.1")
 	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)
 	atServer.plain("up", "-d", "web", "db")
 	wantOutput(t, atServer.with(nil, old, "compose", "up", "-d", "web", "db"), 0)
@@ -180,7 +180,7 @@ func TestDockerUpgradeAndRevert(t *testing.T) {
 	blog.plain("up", "-d")
 	blogSubnet := p.server.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Subnet}}", "blog_default")
 	wantOutput(t, blog.with(nil, old, "compose", "up", "-d"), 0, "in place of "+blogSubnet)
-	for b, project := range map[*dockerBed]*composeDir{p.server: atServer, p.home: atHome} {
+	for b, project := range map[*node]*composeDir{p.server: atServer, p.home: atHome} {
 		before := b.startTimes()
 		if err := b.stopAgent(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
@@ -230,7 +230,7 @@ func TestDockerUpgradeAndRevert(t *testing.T) {
 func TestDockerRevertOneMachine(t *testing.T) {
 	t.Parallel()
 	p := newDockerPair(t, "")
-	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	p.home.joinAt(p.server, "192.0.2.1")
 	const file = composeServer + "services: {web: {<<: *server}, app: {<<: *server, environment: {WHO: app}}}\n"
 	atServer, atHome := p.server.project("shop", file), p.home.project("shop", file)
 	atServer.compose("up", "-d", "web")

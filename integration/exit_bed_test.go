@@ -73,10 +73,10 @@ func (s sender) composeFile() string {
 // internet counts the senders' packets by their source address.
 type exitBed struct {
 	t      *testing.T
-	in     *internet
+	in     *lab
 	site   *lanSite
-	server *machine
-	home   *dockerBed
+	server *node
+	home   *node
 
 	recipient *testx.NetNS
 	counter   packetCounter
@@ -99,19 +99,19 @@ type exitSetup struct {
 }
 
 func newExitBed(t *testing.T, setup exitSetup) *exitBed {
-	in := newInternet(t)
+	in := newLab(t)
 	b := &exitBed{t: t, in: in, site: in.newSite(10), projects: map[string]*composeDir{}}
-	b.server = in.newMachine(nodeOptions{}).atPublic(1)
-	daemon := newDockerdOf(t, setup.docker)
-	daemon.configure(`{"experimental": true, "ip6tables": true}`) // Docker 26 needs both settings to masquerade IPv6.
-	b.home = in.newDockerBedOf(daemon, nodeOptions{userns: setup.userns, images: []testx.Image{testx.MustProbe(t)}}, b.placeAtHome)
+	b.server = in.newNode(nodeOptions{}).atPublic(1)
+	// Docker 26 needs both settings to masquerade IPv6.
+	withIPv6 := func(d *dockerd) { d.configure(`{"experimental": true, "ip6tables": true}`) }
+	b.home = b.placeAtHome(in.newNode(nodeOptions{docker: setup.docker, prepareDocker: withIPv6, userns: setup.userns, images: []testx.Image{testx.MustProbe(t)}}))
 	b.home.host.Run(t, "sysctl", "-qw", fmt.Sprint("net.ipv4.conf.all.rp_filter=", setup.rpFilter))
 	b.addBystanders()
 
 	b.server.startAgent()
 	b.server.cli("cluster", "init", "--network", "10.64.0.0/12", "--ipv6", "--ipv6-prefix", clusterPrefix.String())
 	b.home.startAgent()
-	b.home.machine.joinAt(b.server, exitAddress)
+	b.home.joinAt(b.server, exitAddress)
 	b.server.cli("network", "create", "bots")
 	b.home.followed("bots")
 
@@ -132,7 +132,7 @@ func newExitBed(t *testing.T, setup exitSetup) *exitBed {
 }
 
 // placeAtHome connects a machine to the site, by IPv4 and IPv6.
-func (b *exitBed) placeAtHome(m *machine) *machine {
+func (b *exitBed) placeAtHome(m *node) *node {
 	b.in.connectIPv6(b.site.router, "wan", b.site.port, "2001:db8:10::1", "2001:db8:10::/48")
 	b.site.router.Run(b.t, "sh", "-ec", "sysctl -qw net.ipv6.conf.all.forwarding=1; ip address add 2001:db8:10:1::1/64 dev lan nodad")
 	wireIPv4 := m.atSite(b.site, 12).wire
@@ -182,7 +182,7 @@ func (b *exitBed) project(s sender) *composeDir {
 func (b *exitBed) runLabelled(s sender) {
 	labels := networked("network", s.network, "publish", fmt.Sprintf("%[1]d:7000,%[1]d:7000/udp", s.published))
 	b.home.runContainer(testx.Run{ID: s.name, Image: testx.ProbeName, Labels: labels, Args: []string{"sh", "-c", s.script()}})
-	b.home.machine.containers = append(b.home.machine.containers, s.name)
+	b.home.containers = append(b.home.containers, s.name)
 	b.home.await(s.name, "attached")
 }
 

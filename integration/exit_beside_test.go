@@ -40,16 +40,16 @@ func TestExitBreaksNothingBeside(t *testing.T) {
 }
 
 func newBesideBed(t *testing.T, docker string) *besideBed {
-	r := &guideReader{internet: newInternet(t), images: []testx.Image{testx.MustProbe(t)}, homes: t.TempDir()}
+	r := &guideReader{lab: newLab(t), images: []testx.Image{testx.MustProbe(t)}, homes: t.TempDir()}
 	r.programs, r.site = tutorialPrograms(t, r.homes), r.newSite(10)
 	b := &besideBed{t: t, reader: r, server: r.machine("server", 1)}
-	b.home = r.startMachine("home", homeLAN, docker, func(m *machine) *machine { return m.atSite(r.site, 12) })
-	serveResolvers(t, r.internet)
+	b.home = r.startMachine("home", homeLAN, docker, func(m *node) *node { return m.atSite(r.site, 12) })
+	serveResolvers(t, r.lab)
 	b.home.useResolver(hostResolver)
 	b.home.background(r.newVisitor(77).host, probe, "respond", "site", "7000")
 	b.server.types("sudo ufw allow 9640")
 	b.server.cli("cluster", "init", "--network", "10.64.0.0/12")
-	b.home.machine.joinAt(b.server.machine, exitAddress)
+	b.home.node.joinAt(b.server.node, exitAddress)
 
 	b.home.docker("network", "create", "proxy")
 	b.home.startResponder("neighbour", "--network", "proxy")
@@ -146,7 +146,7 @@ func (b *besideBed) resetAndReconnect() {
 
 	b.server.cli("node", "rm", "--force", "--dead", "--yes", home.name)
 	home.startAgent()
-	home.machine.joinAt(b.server.machine, exitAddress)
+	home.node.joinAt(b.server.node, exitAddress)
 	home.awaitOutput("network torrent-default has no internet access", "check")
 	out, _ := home.run("check", "-o", "json") // Findings make the command fail.
 	var report api.CheckReport

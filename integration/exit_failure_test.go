@@ -29,7 +29,7 @@ func (b *exitBed) breakTunnel() {
 	b.site.router.Run(b.t, "nft", "delete table ip cut")
 	b.wantExit("the router passes the tunnel again")
 
-	m := b.home.machine
+	m := b.home
 	b.withoutHomeAgent("the tunnel's interface is down", syscall.SIGTERM, b.atHome("ip link set "+m.wgName+" down"))
 	b.withoutHomeAgent("the tunnel's interface is deleted", syscall.SIGTERM, func() {
 		m.host.Run(b.t, "ip", "link", "del", m.wgName)
@@ -58,7 +58,7 @@ func (b *exitBed) stopAgents() {
 func (b *exitBed) deleteLocks() {
 	const deleteTables = "nft list tables | sed -n '/stellar/s/^/delete /p' | nft -f -"
 	b.withoutHomeAgent("the tunnel is down and Stellar's tables are deleted", syscall.SIGTERM,
-		b.atHome("ip link set "+b.home.machine.wgName+" down; "+deleteTables))
+		b.atHome("ip link set "+b.home.wgName+" down; "+deleteTables))
 	for _, lock := range []struct{ step, script string }{
 		{"the routing rules are deleted", "for family in -4 -6; do ip $family rule flush; ip $family rule add pref 32766 lookup main; done"},
 		{"the routes are deleted", "for family in -4 -6; do ip $family route flush proto 147 table all; done"},
@@ -95,7 +95,7 @@ func (b *exitBed) rebootHome() {
 // dockerd once the agent has failed.
 func (b *exitBed) rebootHomeWithFailingAgent() {
 	b.powerOffHome()
-	m := b.home.machine
+	m := b.home
 	if err := m.containerd.Start(); err != nil {
 		b.t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func (b *exitBed) rebootHomeWithFailingAgent() {
 	if err := m.stopAgent(syscall.Signal(0)); err == nil { // Signal 0 has no effect, so this call only waits.
 		b.t.Fatal("the agent has accepted the broken configuration")
 	}
-	b.home.daemon.start(b.home.node)
+	b.home.daemon.start(b.home)
 
 	// A labelled container has no interface without the agent, so only Docker's containers can send.
 	b.awaitSending(slices.DeleteFunc(slices.Clone(b.routed), func(s sender) bool { return !s.docker }))
@@ -115,7 +115,7 @@ func (b *exitBed) rebootHomeWithFailingAgent() {
 
 func (b *exitBed) powerOffHome() {
 	// The power failure kills containerd first, which then cannot end the labelled containers.
-	m := b.home.machine
+	m := b.home
 	labelled := m.containers
 	for _, id := range labelled {
 		if err := m.containerd.KillTask("default", id); err != nil {

@@ -13,12 +13,12 @@ import (
 // compose project, and in nerdctl's own bridge. No packet may arrive from the home's address.
 func TestExitWithNerdctl(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	b := &exitBed{t: t, in: in, site: in.newSite(10), server: in.newMachine(nodeOptions{}).atPublic(1)}
+	in := newLab(t)
+	b := &exitBed{t: t, in: in, site: in.newSite(10), server: in.newNode(nodeOptions{}).atPublic(1)}
 	b.recipient = b.dualStackHost(77)
 	b.counter = newPacketCounter(t, b.recipient, onArrival)
-	home := in.newMachine(withCompose(t, nodeOptions{images: []testx.Image{testx.MustProbe(t)}})).atSite(b.site, 12)
-	nerdctl := newComposeBed(home.node)
+	home := in.newNode(nodeOptions{nerdctl: true, images: []testx.Image{testx.MustProbe(t)}}).atSite(b.site, 12)
+	nerdctl := home
 	b.server.startAgent()
 	b.server.cli("cluster", "init", "--network", "10.64.0.0/12")
 	home.startAgent()

@@ -96,15 +96,15 @@ const homeMailProject = `services:
 // The server runs Docker and ufw.
 func TestExitDeliversMail(t *testing.T) {
 	t.Parallel()
-	withPostfix := nodeOptions{images: []testx.Image{postfixImage(t)}}
-	in := newInternet(t)
-	server := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
-	home := in.newDockerBed(withPostfix, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
-	provider := in.newDockerBed(withPostfix, func(m *machine) *machine { return m.atPublic(77) })
-	server.machine.installFirewalls().sh("ufw allow 9640; ufw --force enable")
+	withPostfix := nodeOptions{docker: debianDocker, images: []testx.Image{postfixImage(t)}}
+	in := newLab(t)
+	server := in.newNode(nodeOptions{docker: debianDocker}).atPublic(1)
+	home := in.newNode(withPostfix).atSite(in.newSite(10), 12)
+	provider := in.newNode(withPostfix).atPublic(77)
+	server.installFirewalls().sh("ufw allow 9640; ufw --force enable")
 	server.initCluster()
 	home.startAgent()
-	home.machine.joinAt(server.machine, exitAddress)
+	home.joinAt(server, exitAddress)
 
 	provider.docker("run", "-d", "--name", "postfix", "-p", "25:25", postfixName, "sh", "/start", "provider.test", "relayhost=["+exitAddress+"]",
 		"smtpd_client_restrictions=permit_mynetworks, check_client_access inline:{"+exitAddress+"=OK}, defer")
@@ -127,7 +127,7 @@ func TestExitDeliversMail(t *testing.T) {
 
 // postfix is a container of postfixImage.
 type postfix struct {
-	*dockerBed
+	*node
 	container string
 }
 

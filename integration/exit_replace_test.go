@@ -25,13 +25,13 @@ func TestExitSurvivesReplacement(t *testing.T) {
 		b.project(s).plain("up", "-d")
 	}
 	b.wantExit("after docker compose up")
-	dockerConsole{dockerBed: b.home}.wantInterfaces(managed.name, 2)
+	dockerConsole{node: b.home}.wantInterfaces(managed.name, 2)
 	b.home.awaitNoFindings()
 
 	b.project(managed).plain("down")
 	b.project(managed).compose("up", "-d")
 	b.wantExit("after stellar compose up")
-	dockerConsole{dockerBed: b.home}.wantInterfaces(managed.name, 1)
+	dockerConsole{node: b.home}.wantInterfaces(managed.name, 1)
 	b.home.awaitNoFindings()
 }
 
@@ -39,9 +39,9 @@ func TestExitSurvivesReplacement(t *testing.T) {
 func (b *exitBed) replaceHome() {
 	name := b.home.name
 	b.powerOffHome()
-	b.home.machine.containers = nil
-	options := nodeOptions{images: []testx.Image{testx.MustProbe(b.t)}}
-	b.home = b.in.newDockerBedOf(newDockerdOf(b.t, debianDocker), options, func(m *machine) *machine { return m.atSite(b.site, 13) })
+	b.home.containers = nil
+	options := nodeOptions{docker: debianDocker, images: []testx.Image{testx.MustProbe(b.t)}}
+	b.home = b.in.newNode(options).atSite(b.site, 13)
 	clear(b.projects)
 	b.home.startAgent()
 	b.home.cli("cluster", "join", exitAddress, "--token-file", writeConfig(b.t, b.server.token("--replace", name)), "--replace", name)

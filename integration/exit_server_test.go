@@ -31,7 +31,7 @@ func (b *exitBed) wantServerForwardsNothingElse() {
 		nft 'table ip sources { chain out { type nat hook postrouting priority 50
 			meta l4proto { tcp, udp } th dport { %[4]d, %[5]d } snat to %[6]s
 			meta l4proto { tcp, udp } th dport %[2]d-%[3]d snat to %[7]s
-		}; }'`, b.home.machine.wgName, forbiddenPort, allowedPort+1, otherNetworkPort, otherNetworkPort+1, otherLease, transit))()
+		}; }'`, b.home.wgName, forbiddenPort, allowedPort+1, otherNetworkPort, otherNetworkPort+1, otherLease, transit))()
 	defer b.atHome("ip rule del pref 1; nft delete table ip sources")()
 	send := func(port int, addresses ...string) (stop func()) {
 		return b.home.background(b.home.host, probe, append([]string{"send", sendInterval.String(), strconv.Itoa(port)}, addresses...)...)

@@ -12,8 +12,8 @@ import (
 // that subnet belong to the internet, so a container must reach them from the exit's address.
 func TestExitFromPublicSubnet(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, node := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{images: []testx.Image{testx.MustProbe(t)}}).atPublic(70)
+	in := newLab(t)
+	server, node := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{images: []testx.Image{testx.MustProbe(t)}}).atPublic(70)
 	node.host.Run(t, "sh", "-ec", "ip address add 192.0.2.70/28 dev eth0; ip address del 192.0.2.70/32 dev eth0; sysctl -qw net.ipv4.conf.all.rp_filter=1")
 	neighbour := testx.NewNetNS(t)
 	in.connect(neighbour, "eth0", 77)

@@ -15,7 +15,7 @@ import (
 // sameRangeHomes is the public server a, and the nodes b and c in two homes whose LANs both have the range 192.168.1.0/24.
 type sameRangeHomes struct {
 	t                     *testing.T
-	server, first, second *machine
+	server, first, second *node
 	firstLAN, secondLAN   *lanSite
 }
 
@@ -23,13 +23,13 @@ type sameRangeHomes struct {
 // the services in each way that the manual lists, and expects the same cause from `trace`, `check` and `port ls` on the server.
 func TestExternalServicesOfTwoHomes(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
+	in := newLab(t)
 	h := &sameRangeHomes{t: t, firstLAN: in.newSite(10), secondLAN: in.newSite(20)}
-	h.server = in.newMachine(nodeOptions{}).atPublic(1)
-	h.first, h.second = in.newMachine(nodeOptions{}).atSite(h.firstLAN, 12), in.newMachine(nodeOptions{}).atSite(h.secondLAN, 14)
+	h.server = in.newNode(nodeOptions{}).atPublic(1)
+	h.first, h.second = in.newNode(nodeOptions{}).atSite(h.firstLAN, 12), in.newNode(nodeOptions{}).atSite(h.secondLAN, 14)
 	h.server.startAgent("--init")
 	h.server.awaitReady()
-	for _, m := range []*machine{h.first, h.second} {
+	for _, m := range []*node{h.first, h.second} {
 		m.startAgent()
 		m.joinAt(h.server, "192.0.2.1")
 	}
@@ -43,7 +43,7 @@ func TestExternalServicesOfTwoHomes(t *testing.T) {
 }
 
 // calls waits until a container gets an answer that begins with want.
-func (h *sameRangeHomes) calls(m *machine, container, target, want string) {
+func (h *sameRangeHomes) calls(m *node, container, target, want string) {
 	h.t.Helper()
 	m.eventually(container+" reaches "+target, func() error {
 		out, err := m.exec(container, "probe", "call", target)
@@ -68,7 +68,7 @@ func (h *sameRangeHomes) addSameAddress() *testx.NetNS {
 	fix := h.server.tracesTo(fault{cause.OtherLAN, "of node b, and is on the LAN of node c"}, "proxy", address+":5000")
 	h.first.followHint(fix)
 	h.second.followHint(fix)
-	for m, container := range map[*machine]string{h.server: "proxy", h.second: "app"} {
+	for m, container := range map[*node]string{h.server: "proxy", h.second: "app"} {
 		h.calls(m, container, "b-50:5000", "first 5000 192.168.1.12:")
 		h.calls(m, container, "c-50:5000", "second 5000 192.168.1.14:")
 	}
@@ -120,7 +120,7 @@ func (h *sameRangeHomes) pingDevice(device *testx.NetNS) {
 
 // nothingReachesDevice checks what the commands say of the service b-50, whose device is off.
 func (h *sameRangeHomes) nothingReachesDevice(absent fault) {
-	for _, m := range []*machine{h.server, h.first} {
+	for _, m := range []*node{h.server, h.first} {
 		m.refuses(1, "no reply", "ping", "b-50", "-c", "1")
 	}
 	h.server.refuses(1, "no reply", "ping", "b-50", "-c", "1", "--from", "proxy")
@@ -180,7 +180,7 @@ func (h *sameRangeHomes) breakProgram() {
 	h.server.awaitFindings("")
 	h.server.tracesToTarget("proxy", "b-host")
 	h.server.forward("5683/udp", "b-host", "--masquerade")
-	client := h.server.internet.newVisitor(77)
+	client := h.server.lab.newVisitor(77)
 	client.address = lease
 	client.gets("udp", "192.0.2.1:5683", "host 5683")
 }

@@ -51,7 +51,7 @@ func TestMoveTraefikToServer(t *testing.T) {
 	h.server.powerOff()
 	h.home.powerOff()
 	for _, u := range []*terminal{h.home, h.server} { // The home boots without a leader.
-		u.powerOn(u == h.home)
+		u.powerOnWithDocker(u == h.home)
 		u.firewalls.sh("ufw --force enable")
 	}
 	h.allSitesAnswer()

@@ -17,8 +17,8 @@ func TestFaultBootUnwritable(t *testing.T) {
 	for code, readOnly := range map[string]bool{"disk-full": false, "data-dir": true} {
 		t.Run(code, func(t *testing.T) {
 			t.Parallel()
-			in := newInternet(t)
-			server, home := in.newMachine(nodeOptions{}).atPublic(10), in.newMachine(nodeOptions{}).atSite(in.newSite(20), 2)
+			in := newLab(t)
+			server, home := in.newNode(nodeOptions{}).atPublic(10), in.newNode(nodeOptions{}).atSite(in.newSite(20), 2)
 			server.ownDisk()
 			home.ownDisk()
 			server.startAgent("--init")
@@ -28,7 +28,7 @@ func TestFaultBootUnwritable(t *testing.T) {
 			server.cli("network", "create", "front")
 			web, db := server.serve("web", "network", "front"), home.serve("db", "network", "front")
 			server.awaitPacket("web", db.Address)
-			for _, m := range []*machine{server, home} {
+			for _, m := range []*node{server, home} {
 				m.powerOff()
 				m.spoilDisk(readOnly)
 				m.powerOn()

@@ -30,25 +30,25 @@ var dockerMemberships = map[string][]string{
 type dockerHome struct {
 	t         *testing.T
 	site      *lanSite
-	server    *machine
-	mini, nas *dockerBed
+	server    *node
+	mini, nas *node
 	addresses map[string]string // of the databases, by name
 	networks  map[string]string // likewise
 }
 
 func startDockerHome(t *testing.T) *dockerHome {
-	in := newInternet(t)
-	h := &dockerHome{t: t, site: in.newSite(10), server: in.newMachine(nodeOptions{}).atPublic(1)}
+	in := newLab(t)
+	h := &dockerHome{t: t, site: in.newSite(10), server: in.newNode(nodeOptions{}).atPublic(1)}
 	h.addresses, h.networks = map[string]string{}, map[string]string{}
-	h.mini = in.newDockerBed(nodeOptions{config: shortContactLimit}, func(m *machine) *machine { return m.atSite(h.site, 12) })
-	h.nas = in.newDockerBed(nodeOptions{config: shortContactLimit}, func(m *machine) *machine { return m.atSite(h.site, 13) })
+	h.mini = in.newNode(nodeOptions{docker: debianDocker, config: shortContactLimit}).atSite(h.site, 12)
+	h.nas = in.newNode(nodeOptions{docker: debianDocker, config: shortContactLimit}).atSite(h.site, 13)
 	h.nas.ownDisk()
 	h.server.startAgent("--init")
 	h.server.awaitReady()
 	h.server.cli("network", "create", "mesh", "--docker")
-	for _, m := range []*dockerBed{h.mini, h.nas} {
+	for _, m := range []*node{h.mini, h.nas} {
 		m.startAgent()
-		m.machine.joinAt(h.server, "192.0.2.1")
+		m.joinAt(h.server, "192.0.2.1")
 		m.docker("network", "create", "apps")
 		m.stellarDocker("connect", "apps")
 	}
@@ -58,14 +58,14 @@ func startDockerHome(t *testing.T) *dockerHome {
 		h.addresses[db] = h.nas.serveName(db, flags...)
 		h.networks[db] = h.nas.endpointsOf(db)[0].Network
 	}
-	h.mini.takes("direct", h.nas.node)
-	h.nas.takes("direct", h.mini.node)
+	h.mini.takes("direct", h.nas)
+	h.nas.takes("direct", h.mini)
 	h.databasesAnswer()
 	return h
 }
 
 // runNamed starts a Docker container that answers HTTP requests with its name.
-func (b *dockerBed) runNamed(name string, flags ...string) {
+func (b *node) runNamed(name string, flags ...string) {
 	b.t.Helper()
 	run := []string{"run", "-d", "--name", name, "--restart", "unless-stopped", "--stop-signal", "SIGKILL"}
 	program := []string{testx.BusyboxName, "sh", "-c", "echo " + name + " >/tmp/index.html; exec httpd -f -h /tmp"}
@@ -73,14 +73,14 @@ func (b *dockerBed) runNamed(name string, flags ...string) {
 }
 
 // serveName calls runNamed, and returns the container's Stellar address once it is attached.
-func (b *dockerBed) serveName(name string, flags ...string) (address string) {
+func (b *node) serveName(name string, flags ...string) (address string) {
 	b.t.Helper()
 	b.runNamed(name, flags...)
 	return b.awaitAttached(name)
 }
 
 // awaitAttached returns the Stellar address of a Docker container with one endpoint, once that endpoint is attached.
-func (b *dockerBed) awaitAttached(name string) (address string) {
+func (b *node) awaitAttached(name string) (address string) {
 	b.t.Helper()
 	b.eventually(name+" is attached", func() error {
 		list := b.endpointsOf(name)
@@ -94,7 +94,7 @@ func (b *dockerBed) awaitAttached(name string) (address string) {
 }
 
 // awaitRefusal waits until a Docker container is refused an address for the given reason.
-func (b *dockerBed) awaitRefusal(name, reason string) {
+func (b *node) awaitRefusal(name, reason string) {
 	b.t.Helper()
 	b.eventually(name+" is refused", func() error {
 		list := b.endpointsOf(name)
@@ -201,7 +201,7 @@ func (h *dockerHome) restartDatabasesInEveryWay() {
 
 	h.t.Log("a power failure")
 	h.nas.powerOff()
-	h.nas.powerOn(false)
+	h.nas.powerOnWithDocker(false)
 	h.databasesAnswer()
 }
 
@@ -251,18 +251,18 @@ func TestFaultDockerFullDisk(t *testing.T) {
 func TestFaultDockerRemovedMeanwhile(t *testing.T) {
 	t.Parallel()
 	const subnet = "172.16.0.128/25"
-	in := newInternet(t)
+	in := newLab(t)
 	site := in.newSite(10)
-	server, heir := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(site, 12)
-	nas := in.newDockerBed(nodeOptions{config: shortContactLimit}, func(m *machine) *machine { return m.atSite(site, 13) })
+	server, heir := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atSite(site, 12)
+	nas := in.newNode(nodeOptions{docker: debianDocker, config: shortContactLimit}).atSite(site, 13)
 	server.startAgent()
 	server.cli("cluster", "init", "--network", "172.16.0.0/24", "--subnet-prefix", "25")
 	server.awaitReady()
 	nas.startAgent()
-	nas.machine.joinAt(server, "192.0.2.1")
+	nas.joinAt(server, "192.0.2.1")
 	doubled := nas.serveName("db", dockerMemberships["labelled"]...)
 	nas.serveName("paused", dockerMemberships["labelled"]...)
-	serveByCtr(server.node, "client", networked())
+	serveByCtr(server, "client", networked())
 	clientAddress := server.await("client", "attached").Address
 	callsClient := "nc -w 3 " + clientAddress + " 80 </dev/null"
 	nas.prints("db", callsClient, "client ")
@@ -277,8 +277,8 @@ func TestFaultDockerRemovedMeanwhile(t *testing.T) {
 	server.cli("ipam", "release", "-y", subnet)
 	heir.startAgent()
 	heir.joinAt(server, "192.0.2.1")
-	serveByCtr(heir.node, "heir", map[string]string{"stellar.io/network": "true", "stellar.io/ip": doubled})
-	serveByCtr(heir.node, "neighbour", networked())
+	serveByCtr(heir, "heir", map[string]string{"stellar.io/network": "true", "stellar.io/ip": doubled})
+	serveByCtr(heir, "neighbour", networked())
 	neighbour := heir.await("neighbour", "attached").Address
 
 	t.Log("nas can send tunnel packets again, but cannot learn of its removal")
@@ -290,7 +290,7 @@ func TestFaultDockerRemovedMeanwhile(t *testing.T) {
 	onlyHeirIsReached := func() {
 		t.Helper()
 		server.awaitPacket("client", doubled)
-		for caller, m := range map[string]*machine{"client": server, "neighbour": heir} {
+		for caller, m := range map[string]*node{"client": server, "neighbour": heir} {
 			m.eventually(caller+" reaches the heir", func() error {
 				out, err := m.exec(caller, "probe", "call", doubled+":80")
 				if err == nil && !strings.HasPrefix(out, "heir ") {

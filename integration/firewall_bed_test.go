@@ -27,7 +27,7 @@ exec sleep infinity`
 
 // firewalls is a root shell on a machine that has the real ufw and firewalld.
 type firewalls struct {
-	m   *machine
+	m   *node
 	pid string // holds the mounts
 }
 
@@ -35,7 +35,7 @@ type firewalls struct {
 const firewalld2 = "firewalld2"
 
 // installFirewalls installs Debian 12's firewalls, and over them the named packages, if any.
-func (m *machine) installFirewalls(newer ...string) *firewalls {
+func (m *node) installFirewalls(newer ...string) *firewalls {
 	t := m.t
 	t.Helper()
 	need.Programs(t, "unshare", "nsenter", "python3", "dbus-daemon")
@@ -91,7 +91,7 @@ func (f *firewalls) startFirewalld() (stop func()) {
 }
 
 // recipe returns the first code block of a section of docs/firewalls.md, with the addresses of the tests.
-func (m *machine) recipe(section, prefixIPv6 string) string {
+func (m *node) recipe(section, prefixIPv6 string) string {
 	m.t.Helper()
 	page, err := os.ReadFile("../docs/firewalls.md")
 	match := regexp.MustCompile("(?s)\n## " + section + "\n.*?```\n(.*?)```").FindSubmatch(page)

@@ -1,5 +1,3 @@
-//go:build faults || release
-
 package integration
 
 import (
@@ -20,9 +18,9 @@ import (
 // Each firewall is loaded from its files first, and must admit an address that it has never seen to the agent's port.
 func TestFirewallRecipes(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server := in.newMachine(nodeOptions{mode: "bridge"}).atPublic(10)
-	home := in.newMachine(nodeOptions{mode: "routed"}).atSite(in.newSite(20), 2)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{mode: "bridge"}).atPublic(10)
+	home := in.newNode(nodeOptions{mode: "routed"}).atSite(in.newSite(20), 2)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()

@@ -80,7 +80,7 @@ func TestFixesForRenumberedNetworks(t *testing.T) {
 }
 
 func newRenumberedBed(t *testing.T) *renumberedBed {
-	m := newInternet(t).newMachine(nodeOptions{}).atPublic(1)
+	m := newLab(t).newNode(nodeOptions{}).atPublic(1)
 	b := &renumberedBed{firewalls: m.installFirewalls(), change: firewall.Renumbering{
 		Network: "shop",
 		Old:     firewall.Segment{Subnet: netip.MustParsePrefix("172.18.0.0/16"), Gateway: netip.MustParseAddr("172.18.0.1"), Bridge: "br-old"},

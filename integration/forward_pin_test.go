@@ -13,15 +13,15 @@ import (
 func TestPortNeverOpensOtherProject(t *testing.T) {
 	t.Parallel()
 	p := newDockerPair(t, "")
-	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	p.home.joinAt(p.server, "192.0.2.1")
 	p.server.cli("network", "create", "managed", "--docker")
-	for _, b := range []*dockerBed{p.server, p.home} {
+	for _, b := range []*node{p.server, p.home} {
 		b.docker("network", "create", "connected")
 		b.cli("docker", "connect", "connected", "--yes")
 		b.eventually("Docker has the network", func() error { _, err := b.daemon.do("network", "inspect", "managed"); return err })
 	}
 	for port, network := range map[string]string{"8080": "connected", "8081": "managed"} {
-		console := func(b *dockerBed, name string) dockerConsole {
+		console := func(b *node, name string) dockerConsole {
 			file := composeServer + "services: {app: {<<: *server, environment: {WHO: " + name + "}}}\nnetworks: {default: {name: " + network + ", external: true}}"
 			return dockerConsole{b, b.project(name+"-"+network, file)}
 		}
@@ -57,7 +57,7 @@ func TestPortNeverOpensOtherProject(t *testing.T) {
 func TestPortFollowsSplitProject(t *testing.T) {
 	t.Parallel()
 	p := newDockerPair(t, "")
-	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	p.home.joinAt(p.server, "192.0.2.1")
 	file := func(who string) string {
 		return composeServer + "services: {web: {<<: *server, environment: {WHO: " + who + "}}, cache: {<<: *server}}"
 	}
@@ -81,7 +81,7 @@ func TestPortNamesItsNewTarget(t *testing.T) {
 	t.Parallel()
 	const file = composeServer + "services: {git: {<<: *server, environment: {WHO: git}}}"
 	p := newDockerPair(t, "")
-	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	p.home.joinAt(p.server, "192.0.2.1")
 	server := dockerConsole{p.server, p.server.project("unused", file)}
 	code, forge := dockerConsole{p.home, p.home.project("code", file)}, dockerConsole{p.home, p.home.project("forge", file)}
 	code.types("stellar compose up -d", 0)

@@ -99,13 +99,13 @@ func TestGettingStarted(t *testing.T) {
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
 	tut := readTutorial(t)
 	answersAt := func(u *terminal, address string) {
-		awaitBlog(u.machine, strings.ReplaceAll(tut.visit.script, "192.0.2.1", address))
+		awaitBlog(u.node, strings.ReplaceAll(tut.visit.script, "192.0.2.1", address))
 	}
 	reboot := func() {
 		server.powerOff()
 		home.powerOff()
 		for _, u := range []*terminal{home, server} {
-			u.powerOn(u == home)
+			u.powerOnWithDocker(u == home)
 			u.firewalls.sh("ufw --force enable")
 		}
 	}
@@ -171,7 +171,7 @@ func TestSplitNewProject(t *testing.T) {
 	if names := server.docker("ps", "-a", "--format", "{{.Names}}"); names != "blog-proxy-1" {
 		t.Errorf("after the guide's remedy the server has %s", names)
 	}
-	awaitBlog(server.machine, tut.visit.script)
+	awaitBlog(server.node, tut.visit.script)
 }
 
 // TestGettingStartedUndone types the tutorial's last steps, which must leave neither a container nor a forwarded port.
@@ -240,7 +240,7 @@ func (r *guideReader) replace(server, home *terminal, install []tutorialStep) *t
 	}
 	steps := readSection(server.t, guide, "If the server is lost")
 	typeSteps(server.t, steps, map[string][]*terminal{"on the new server": {next}, "at home": {home}})
-	next.machine.awaitRestored()
+	next.node.awaitRestored()
 	next.eventually("the lost proxy has left DNS", func() error {
 		if out := next.cli("dns", "query", "proxy", "--network", "blog-front"); strings.Count(out, "10.79.") != 1 {
 			return errors.New(out)
@@ -270,7 +270,7 @@ func (r *guideReader) move(old *terminal, install []tutorialStep) *terminal {
 	r.awaitApp(old, "192.0.2.2:2222")
 	steps[retire].output = "…the forwarded port 2222/tcp to app:80 in network blog-front; port 2222/tcp of node " + next.name + " stays"
 	typeSteps(old.t, steps[retire:], terminals)
-	old.machine.powerOff()
+	old.cutPower()
 	r.awaitApp(next, "192.0.2.3:2222")
 	next.cli("port", "rm", "2222")
 	return next
@@ -300,10 +300,10 @@ func moveDatabase(home, server *terminal) {
 }
 
 // awaitBlog runs script on the internet until the answer has come through all three containers.
-func awaitBlog(server *machine, script string) {
+func awaitBlog(server *node, script string) {
 	server.t.Helper()
 	server.eventually("the blog answers", func() error {
-		out, err := server.internet.lan.Outside.Output("env", "no_proxy=*", "timeout", "10", "sh", "-ec", script)
+		out, err := server.lab.lan.Outside.Output("env", "no_proxy=*", "timeout", "10", "sh", "-ec", script)
 		if err == nil && !regexp.MustCompile(`^proxy app db [0-9a-f]{32}\n$`).MatchString(out) {
 			return fmt.Errorf("the answer is %q", out)
 		}

@@ -43,18 +43,18 @@ func newLANReader(t *testing.T, images ...testx.Image) *lanReader {
 	t.Helper()
 	nginx := programImage(t, "docker.io/library/nginx:alpine", "nginx", "-e", "stderr", "-c", "/etc/nginx.conf")
 	nginx = withFile(withFile(nginx, "etc/nginx.conf", nginxMain), "etc/site.conf", "server { listen 80; return 200 '"+welcomePage+"\\n'; }")
-	in, homes := newInternet(t), t.TempDir()
+	in, homes := newLab(t), t.TempDir()
 	site, programs := in.newSite(10), tutorialPrograms(t, homes)
 	start := func(host int) *terminal {
-		m := in.newMachine(withCompose(t, nodeOptions{images: append([]testx.Image{nginx}, images...)})).atSite(site, host)
+		m := in.newNode(nodeOptions{nerdctl: true, images: append([]testx.Image{nginx}, images...)}).atSite(site, host)
 		m.startAgent()
-		bed, own := newComposeBed(m.node), t.TempDir()
+		own := t.TempDir()
 		ctr := fmt.Sprintf(ctrWithoutRegistry, m.containerd.CtrPath(), m.containerd.Address, m.containerd.Cgroup())
 		if err := os.WriteFile(filepath.Join(own, "ctr"), []byte(ctr), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		path := strings.Join([]string{own, programs, filepath.Dir(bed.nerdctl), os.Getenv("PATH"), "/usr/sbin", "/sbin"}, ":")
-		return newTerminal(&dockerBed{composeBed: bed, machine: m}, filepath.Join(homes, m.name), path)
+		path := strings.Join([]string{own, programs, filepath.Dir(m.nerdctl), os.Getenv("PATH"), "/usr/sbin", "/sbin"}, ":")
+		return newTerminal(m, filepath.Join(homes, m.name), path)
 	}
 	r := &lanReader{t: t, a: start(11), b: start(12), c: start(13)}
 	r.b.trusts(r.a, "192.168.1.11")
@@ -109,13 +109,13 @@ func TestContainerdGuide(t *testing.T) {
 	r.follow(setUp...)
 	before := r.a.await("web", "attached").Address
 
-	r.a.machine.powerOff()
+	r.a.cutPower()
 	if err := r.a.containerd.KillTask("default", "web"); err != nil {
 		t.Fatal(err)
 	}
 	r.follow(loss...)
 
-	r.a.machine.powerOn()
+	r.a.restorePower()
 	r.a.firewalls.sh("ufw --force enable")
 	r.follow(recovery...)
 	if after := r.a.await("web", "attached").Address; after != before {

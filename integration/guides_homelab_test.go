@@ -95,7 +95,7 @@ func (h *guideHomelab) connectTraefikToDiscovery() {
 func (h *guideHomelab) startTraefikOnServer() {
 	h.follow(readGuide(h.t, newProxyGuide)[0]) // It removes the forwarded ports.
 	steps := readSection(h.t, newProxyGuide, "Traefik, by labels")
-	if err := os.WriteFile(filepath.Join(h.server.home, "offline.yaml"), []byte(offlineTraefikExample(h.server.dockerBed)), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(h.server.home, "offline.yaml"), []byte(offlineTraefikExample(h.server.node)), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
 	steps[0].script = strings.Replace(steps[0].script, "docker compose", "cp ~/offline.yaml compose.yaml && docker compose", 1)

@@ -36,23 +36,23 @@ func tutorialPrograms(t *testing.T, homes string) string {
 
 // terminal is a user's shell on a machine. It keeps its working directory from step to step.
 type terminal struct {
-	*dockerBed
+	*node
 	firewalls       *firewalls
 	sshd            *sshd.Server // It is nil until another terminal trusts this machine.
 	home, dir, path string
 }
 
 // newTerminal starts in the checkout, on a machine whose ufw admits only SSH.
-func newTerminal(m *dockerBed, home, path string) *terminal {
+func newTerminal(m *node, home, path string) *terminal {
 	m.t.Helper()
-	f, own := m.machine.installFirewalls(), m.t.TempDir()
+	f, own := m.installFirewalls(), m.t.TempDir()
 	ufw := "#!/bin/sh\nexec nsenter " + strings.Join(f.enter("/usr/sbin/ufw"), " ") + " \"$@\"\n"
 	checkout, err := filepath.Abs("..")
 	if err := errors.Join(err, os.Mkdir(home, 0o700), os.WriteFile(filepath.Join(own, "ufw"), []byte(ufw), 0o755)); err != nil {
 		m.t.Fatal(err)
 	}
 	f.sh("ufw allow 22/tcp; ufw --force enable")
-	return &terminal{dockerBed: m, firewalls: f, home: home, dir: checkout, path: own + ":" + path}
+	return &terminal{node: m, firewalls: f, home: home, dir: checkout, path: own + ":" + path}
 }
 
 // try types a step, answers yes to its questions, and returns how it has ended.
@@ -82,7 +82,7 @@ func (u *terminal) enter(step tutorialStep) {
 // guideReader has the machines of the guides: with real Docker, ufw and sshd, and running agents in
 // place of the package, which the tests of packaging install.
 type guideReader struct {
-	*internet
+	*lab
 	images          []testx.Image
 	homes, programs string
 	site            *lanSite // of the machine at home
@@ -92,7 +92,7 @@ type guideReader struct {
 func newGuideReader(t *testing.T, images ...testx.Image) (r *guideReader, server, home *terminal) {
 	t.Helper()
 	need.Programs(t, "curl", "openssl")
-	r = &guideReader{internet: newInternet(t), images: images, homes: t.TempDir()}
+	r = &guideReader{lab: newLab(t), images: images, homes: t.TempDir()}
 	r.programs = tutorialPrograms(t, r.homes)
 	server, home = r.machine("server", 1), r.machine("home", 0)
 	home.trusts(server, "192.0.2.1")
@@ -101,7 +101,7 @@ func newGuideReader(t *testing.T, images ...testx.Image) (r *guideReader, server
 
 // machine starts one with a public address, or at home if that is 0.
 func (r *guideReader) machine(name string, public int) *terminal {
-	return r.startMachine(name, fmt.Sprint("192.0.2.", public), debianDocker, func(m *machine) *machine {
+	return r.startMachine(name, fmt.Sprint("192.0.2.", public), debianDocker, func(m *node) *node {
 		if public == 0 {
 			r.site = r.newSite(10)
 			return m.atSite(r.site, 12)
@@ -112,8 +112,8 @@ func (r *guideReader) machine(name string, public int) *terminal {
 
 // startMachine starts a machine with the given packages of Docker, and an agent that has no cluster. The reader's scp
 // finds the user's home directory by the address.
-func (r *guideReader) startMachine(name, address, docker string, place func(*machine) *machine) *terminal {
-	m := r.newDockerBedOf(newDockerdOf(r.t, docker), nodeOptions{images: r.images}, place)
+func (r *guideReader) startMachine(name, address, docker string, place func(*node) *node) *terminal {
+	m := place(r.newNode(nodeOptions{docker: docker, images: r.images}))
 	m.name = name
 	m.startAgent()
 	return newTerminal(m, filepath.Join(r.homes, address), r.programs+":"+strings.TrimPrefix(m.daemon.env()[0], "PATH="))
@@ -122,7 +122,7 @@ func (r *guideReader) startMachine(name, address, docker string, place func(*mac
 // trusts lets u log in at a server by SSH. The first call for a server starts its sshd at the address.
 func (u *terminal) trusts(server *terminal, address string) {
 	if server.sshd == nil {
-		server.sshd = server.machine.startSSHD(address + ":22")
+		server.sshd = server.node.startSSHD(address + ":22")
 	}
 	u.path = server.sshd.Dir + ":" + u.path
 }

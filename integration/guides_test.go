@@ -23,7 +23,7 @@ func TestGuidesForMoreProjects(t *testing.T) {
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
 	tut := readTutorial(t)
 	typeSteps(t, append(tut.untilVisit(), tut.addHTTPS...), terminals)
-	awaitBlog(server.machine, tut.visit.script)
+	awaitBlog(server.node, tut.visit.script)
 
 	server.daemon.load(programImage(t, "caddy:2", "caddy", "run", "--config", "/etc/caddy/Caddyfile"))
 	for _, u := range []*terminal{home, server} {

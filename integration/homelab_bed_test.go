@@ -113,7 +113,7 @@ func (h *fullHomelab) followGuides() {
 
 // addAttic joins a second machine at home, which already runs a Traefik in a network with the name proxy.
 func (h *fullHomelab) addAttic() {
-	h.attic = h.reader.startMachine("attic", "192.168.1.13", newDocker, func(m *machine) *machine { return m.atSite(h.reader.site, 13) })
+	h.attic = h.reader.startMachine("attic", "192.168.1.13", newDocker, func(m *node) *node { return m.atSite(h.reader.site, 13) })
 	h.attic.daemon.load(testx.MustProbe(h.t))
 	h.attic.trusts(h.server, h.serverAddress)
 	h.attic.docker("network", "create", "proxy")

@@ -114,7 +114,7 @@ func (h *fullHomelab) cutPowerAtHome() {
 // boot starts a machine's services in the order of their systemd units: ufw, the agent, and then Docker.
 func (u *terminal) boot() {
 	u.firewalls.sh("ufw --force enable")
-	u.powerOn(false)
+	u.powerOnWithDocker(false)
 }
 
 // restoreServer types the guide that backs up the server, and that replaces a lost server by a machine with another address.

@@ -1,24 +1,22 @@
-//go:build faults || release
-
 package integration
 
 import "testing"
 
 // homes is the typical cluster: a public server, b and c in one home, and d in another.
 type homes struct {
-	server, b, c, d *machine
+	server, b, c, d *node
 	first, second   *lanSite
-	address         map[*machine]string // of each machine's container, "web"
+	address         map[*node]string // of each machine's container, "web"
 }
 
 // startHomes forms the cluster. build is the agents' program; "": this version.
 func startHomes(t testing.TB, build string) *homes {
 	t.Helper()
-	in := newInternet(t)
-	h := &homes{first: in.newSite(10), second: in.newSite(20), address: map[*machine]string{}}
+	in := newLab(t)
+	h := &homes{first: in.newSite(10), second: in.newSite(20), address: map[*node]string{}}
 	o := nodeOptions{build: build}
-	h.server = in.newMachine(o).atPublic(1)
-	h.b, h.c, h.d = in.newMachine(o).atSite(h.first, 12), in.newMachine(o).atSite(h.first, 13), in.newMachine(o).atSite(h.second, 14)
+	h.server = in.newNode(o).atPublic(1)
+	h.b, h.c, h.d = in.newNode(o).atSite(h.first, 12), in.newNode(o).atSite(h.first, 13), in.newNode(o).atSite(h.second, 14)
 	h.server.startAgent("--init")
 	h.server.awaitReady()
 	for _, m := range h.machines() {
@@ -33,19 +31,19 @@ func startHomes(t testing.TB, build string) *homes {
 	return h
 }
 
-func (h *homes) machines() []*machine { return []*machine{h.server, h.b, h.c, h.d} }
+func (h *homes) machines() []*node { return []*node{h.server, h.b, h.c, h.d} }
 
 // awaitPaths waits for the paths of machines that have not moved.
 func (h *homes) awaitPaths() {
 	h.server.t.Helper()
-	h.server.takes("tunnel", h.b.node, h.c.node, h.d.node)
-	h.b.takes("direct", h.c.node)
-	h.c.takes("direct", h.b.node)
-	h.d.takes("relay", h.b.node, h.c.node)
+	h.server.takes("tunnel", h.b, h.c, h.d)
+	h.b.takes("direct", h.c)
+	h.c.takes("direct", h.b)
+	h.d.takes("relay", h.b, h.c)
 }
 
 // awaitPackets waits until each of from, in this order, reaches all other containers.
-func (h *homes) awaitPackets(from ...*machine) {
+func (h *homes) awaitPackets(from ...*node) {
 	h.server.t.Helper()
 	for _, m := range from {
 		for _, to := range h.machines() {

@@ -11,9 +11,9 @@ import (
 // fix brings the containers back and leaves the rule in place.
 func TestExitNode(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server := in.newMachine(nodeOptions{}).atPublic(10)
-	home := in.newMachine(nodeOptions{mode: "bridge"}).atSite(in.newSite(20), 2)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{}).atPublic(10)
+	home := in.newNode(nodeOptions{mode: "bridge"}).atSite(in.newSite(20), 2)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()
@@ -40,10 +40,10 @@ func TestExitNode(t *testing.T) {
 // TestClusterOverVPN: two homes share a VPN with an MTU of 1280, and the first advertises its address there.
 func TestClusterOverVPN(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	a, b := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 2), in.newMachine(nodeOptions{}).atSite(in.newSite(20), 3)
+	in := newLab(t)
+	a, b := in.newNode(nodeOptions{}).atSite(in.newSite(10), 2), in.newNode(nodeOptions{}).atSite(in.newSite(20), 3)
 	a.host.Run(t, "ip", "link", "add", "vpn0", "type", "veth", "peer", "name", "vpn0", "netns", b.host.Name)
-	for i, m := range []*machine{a, b} {
+	for i, m := range []*node{a, b} {
 		m.host.Run(t, "sh", "-ec", fmt.Sprintf("ip address add 100.64.0.%d/32 dev vpn0; ip link set vpn0 mtu 1280 up; ip route add 100.64.0.%d dev vpn0", i+1, 2-i))
 	}
 	a.startAgent("--init", "--advertise", "100.64.0.1")
@@ -62,10 +62,10 @@ func TestClusterOverVPN(t *testing.T) {
 // says how containers get out.
 func TestServerWithIPv6Only(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, home := in.newMachine(nodeOptions{}).atPublic(10), in.newMachine(nodeOptions{}).atPublic(20)
+	in := newLab(t)
+	server, home := in.newNode(nodeOptions{}).atPublic(10), in.newNode(nodeOptions{}).atPublic(20)
 	in.lan.Outside.Run(t, "sysctl", "-w", "net.ipv6.conf.all.forwarding=1")
-	for i, m := range []*machine{server, home} {
+	for i, m := range []*node{server, home} {
 		in.lan.Outside.Run(t, "ip", "address", "add", fmt.Sprintf("2001:db8:%d::1/64", i+1), "dev", m.port, "nodad")
 		m.host.Run(t, "sh", "-ec", fmt.Sprintf("ip address add 2001:db8:%[1]d::2/64 dev eth0 nodad; ip -6 route add default via 2001:db8:%[1]d::1", i+1))
 	}

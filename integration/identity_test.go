@@ -17,13 +17,13 @@ import (
 )
 
 // cloneOf gives the machine the name and the data directory of a machine that is switched off.
-func (m *machine) cloneOf(original *machine) {
+func (m *node) cloneOf(original *node) {
 	m.t.Helper()
 	m.name = original.name
 	m.host.Run(m.t, "cp", "-a", filepath.Join(original.dir, "data"), filepath.Join(m.dir, "data"))
 }
 
-func (m *machine) tunnelPeers() (count int) {
+func (m *node) tunnelPeers() (count int) {
 	m.t.Helper()
 	err := m.host.Do(func() error {
 		wg, err := wgctrl.New()
@@ -47,10 +47,10 @@ func (m *machine) tunnelPeers() (count int) {
 // sees both. The original is fenced until the operator decides for it.
 func TestCloneBootsFirst(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server := in.newMachine(nodeOptions{}).atPublic(1)
-	original := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
-	clone := in.newMachine(nodeOptions{}).atSite(in.newSite(20), 13)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{}).atPublic(1)
+	original := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
+	clone := in.newNode(nodeOptions{}).atSite(in.newSite(20), 13)
 	server.startAgent("--init")
 	server.awaitReady()
 	original.startAgent()
@@ -100,9 +100,9 @@ func TestCloneBootsFirst(t *testing.T) {
 // worker carries the original's proof to the clone.
 func TestOnlyWorkerSeesClone(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
+	in := newLab(t)
 	site := in.newSite(10)
-	server, worker := in.newMachine(nodeOptions{}).atSite(site, 11), in.newMachine(nodeOptions{}).atSite(site, 12)
+	server, worker := in.newNode(nodeOptions{}).atSite(site, 11), in.newNode(nodeOptions{}).atSite(site, 12)
 	server.startAgent("--init")
 	server.awaitReady()
 	worker.startAgent()
@@ -122,9 +122,9 @@ func TestOnlyWorkerSeesClone(t *testing.T) {
 // none of the member's names. A stopped agent leaves them in DNS, also behind a firewall.
 func TestReinstalledMachineStaysDead(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
+	in := newLab(t)
 	site := in.newSite(10)
-	a, b := in.newMachine(nodeOptions{}).atSite(site, 11), in.newMachine(nodeOptions{}).atSite(site, 12)
+	a, b := in.newNode(nodeOptions{}).atSite(site, 11), in.newNode(nodeOptions{}).atSite(site, 12)
 	b.host.Run(t, "nft", `table inet host { chain input { type filter hook input priority 0; policy drop;
 		ct state established,related accept; iifname lo accept; meta l4proto { tcp, udp } th dport { 53, 9640 } accept; }; }`)
 	a.startAgent("--init")

@@ -88,7 +88,7 @@ func TestIPv6RunPorts(t *testing.T) {
 // TestIPv6ComposePorts: a compose file's ports at IPv6 addresses are published, and 0.0.0.0 stays IPv4.
 func TestIPv6ComposePorts(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	b.addIPv6LAN()
 	d := b.project("shop", `services:
   web:

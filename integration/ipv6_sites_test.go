@@ -47,17 +47,17 @@ func (n *node) awaitIPv6MTU(addr string, mtu int) {
 // without a leader. Switching loses no IPv4 packet of the tunnels.
 func TestIPv6Relay(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server := in.newMachine(nodeOptions{}).atPublic(1)
-	b, c := in.newMachine(nodeOptions{mode: "routed"}).atSite(in.newSite(10), 12), in.newMachine(nodeOptions{mode: "bridge"}).atSite(in.newSite(20), 13)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{}).atPublic(1)
+	b, c := in.newNode(nodeOptions{mode: "routed"}).atSite(in.newSite(10), 12), in.newNode(nodeOptions{mode: "bridge"}).atSite(in.newSite(20), 13)
 	server.startAgent("--init")
 	server.awaitReady()
-	for _, m := range []*machine{b, c} {
+	for _, m := range []*node{b, c} {
 		m.startAgent()
 		m.joinAt(server, "192.0.2.1")
 	}
 	eb, ec := b.serve("web"), c.serve("web")
-	b.takes("relay", c.node)
+	b.takes("relay", c)
 	b.awaitPacket("web", ec.Address)
 	_ = c.stopAgent(syscall.SIGTERM) // saves its replica, which has the tunnels and no IPv6
 	c.returns()

@@ -7,8 +7,8 @@ import (
 // TestJoinWithFirewallAtHome: a machine behind a NAT needs no open port.
 func TestJoinWithFirewallAtHome(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	server, home := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	home.host.Run(t, "nft", "table inet own { chain input { type filter hook input priority 0; ct state established accept; th dport 9640 drop; }; }")
 	server.startAgent("--init")
 	server.awaitReady()

@@ -22,10 +22,10 @@ const maxHints = 3
 // journey is an owner who knows nothing but the obvious command, and types what the hints say. The
 // owner confirms each question, and has a token at hand.
 type journey struct {
-	*internet
+	*lab
 	t        *testing.T
-	machines map[string]*machine
-	server   *machine // makes the tokens
+	machines map[string]*node
+	server   *node // makes the tokens
 	// knows is what the owner knows, such as "gone for good". A hint with a condition applies only if
 	// it has these words, and then it comes first.
 	knows string
@@ -38,13 +38,13 @@ func newJourney(t *testing.T) *journey {
 	t.Helper()
 	t.Parallel()
 	need.Root(t)
-	return &journey{internet: newInternet(t), t: t, machines: map[string]*machine{}, values: map[string]string{}}
+	return &journey{lab: newLab(t), t: t, machines: map[string]*node{}, values: map[string]string{}}
 }
 
 // add starts a machine without a cluster: at a public address, or at a site.
-func (j *journey) add(site *lanSite) *machine {
+func (j *journey) add(site *lanSite) *node {
 	j.t.Helper()
-	m := j.newMachine(nodeOptions{})
+	m := j.newNode(nodeOptions{})
 	host := len(j.machines) + 1
 	if site == nil {
 		m.atPublic(host)
@@ -57,11 +57,11 @@ func (j *journey) add(site *lanSite) *machine {
 }
 
 // cluster starts the server a, and joins a machine for each site; nil is a public one.
-func (j *journey) cluster(sites ...*lanSite) []*machine {
+func (j *journey) cluster(sites ...*lanSite) []*node {
 	j.t.Helper()
 	j.server = j.add(nil)
 	j.server.cli("cluster", "init", "--yes")
-	all := []*machine{j.server}
+	all := []*node{j.server}
 	for _, site := range sites {
 		m := j.add(site)
 		m.joinAt(j.server, "192.0.2.1")
@@ -78,7 +78,7 @@ var (
 )
 
 // arrives types a command, follows its hints and repeats it, until it or a hint's variant of it succeeds.
-func (j *journey) arrives(m *machine, line string) {
+func (j *journey) arrives(m *node, line string) {
 	j.t.Helper()
 	for {
 		_, err := j.types(m, line)
@@ -98,7 +98,7 @@ func (j *journey) arrives(m *machine, line string) {
 }
 
 // follows types a hint's command. If that is refused in favour of another, the other one is enough.
-func (j *journey) follows(m *machine, line string) {
+func (j *journey) follows(m *node, line string) {
 	j.t.Helper()
 	if _, err := j.types(m, line); err != nil {
 		hint := hintOfError.FindStringSubmatch(err.Error())
@@ -110,7 +110,7 @@ func (j *journey) follows(m *machine, line string) {
 }
 
 // followsStatus waits until a check of m's status names a command, and types it.
-func (j *journey) followsStatus(m *machine, check string) {
+func (j *journey) followsStatus(m *node, check string) {
 	j.t.Helper()
 	var reason string
 	m.eventually("status has a hint in "+check, func() error {
@@ -128,7 +128,7 @@ func (j *journey) followsStatus(m *machine, check string) {
 }
 
 // choose returns the command of a hint that applies, and where to type it.
-func (j *journey) choose(m *machine, hint string) (*machine, string) {
+func (j *journey) choose(m *node, hint string) (*node, string) {
 	j.t.Helper()
 	j.hints++
 	if j.hints > maxHints {
@@ -162,7 +162,7 @@ func withSystemctl(hint string) string {
 func verbOf(line string) string { return strings.Join(strings.Fields(line + " - -")[:3], " ") }
 
 // types runs a line of commands that && connects.
-func (j *journey) types(m *machine, line string) (out string, err error) {
+func (j *journey) types(m *node, line string) (out string, err error) {
 	j.t.Helper()
 	for command := range strings.SplitSeq(line, " && ") {
 		words := strings.Fields(command)
@@ -184,7 +184,7 @@ func (j *journey) types(m *machine, line string) (out string, err error) {
 }
 
 // stellar adds what the test bed has in place of the default paths.
-func (j *journey) stellar(m *machine, args []string) (string, error) {
+func (j *journey) stellar(m *node, args []string) (string, error) {
 	j.t.Helper()
 	for i, arg := range args {
 		switch {
@@ -220,10 +220,10 @@ func (j *journey) stellar(m *machine, args []string) (string, error) {
 	return out.String(), err
 }
 
-func (m *machine) configFile() string { return m.flags[slices.Index(m.flags, "--config")+1] }
+func (m *node) configFile() string { return m.flags[slices.Index(m.flags, "--config")+1] }
 
 // systemctl stops, starts or restarts the agent.
-func (m *machine) systemctl(verb string) {
+func (m *node) systemctl(verb string) {
 	m.t.Helper()
 	if verb != "start" {
 		if err := m.stopAgent(syscall.SIGTERM); err != nil {
@@ -244,14 +244,14 @@ func (m *machine) systemctl(verb string) {
 }
 
 // reinstall gives a machine an empty disk and reboots it.
-func (m *machine) reinstall() {
+func (m *node) reinstall() {
 	m.t.Helper()
 	m.powerOff()
 	m.powerOnEmpty()
 }
 
 // powerOnEmpty boots a machine that is off with an empty disk.
-func (m *machine) powerOnEmpty() {
+func (m *node) powerOnEmpty() {
 	m.t.Helper()
 	if err := m.removeData(); err != nil {
 		m.t.Fatal(err)
@@ -261,7 +261,7 @@ func (m *machine) powerOnEmpty() {
 }
 
 // works checks the end of a journey: the machines' new containers reach each other, and check finds nothing.
-func (j *journey) works(machines ...*machine) {
+func (j *journey) works(machines ...*node) {
 	j.t.Helper()
 	var previous string
 	for _, m := range machines {

@@ -78,7 +78,7 @@ func (j *journey) loseFirstServer() {
 	j.works(b, home)
 }
 
-func (j *journey) awaitStandby(m *machine) {
+func (j *journey) awaitStandby(m *node) {
 	j.t.Helper()
 	m.eventually("it can take over", func() error {
 		if out, err := j.types(m, "stellar check"); err != nil || strings.Contains(out, "cannot take over") {
@@ -224,7 +224,7 @@ func (j *journey) damageOnlyServer() {
 }
 
 // damageStore restarts the agent with a damaged store, once the saved servers contain the text.
-func (m *machine) damageStore(servers string) {
+func (m *node) damageStore(servers string) {
 	m.t.Helper()
 	m.mayLog = "store is damaged"
 	m.eventually("the other servers are saved", func() error {

@@ -28,8 +28,8 @@ func TestDeadRelay(t *testing.T) {
 // TestMonitorWithoutDNS: the agent probes by itself.
 func TestMonitorWithoutDNS(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	server, home := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent("--config", writeConfig(t, "[dns]\nenabled = false\n[tunnel]\ninterface = \""+home.wgName+"\""))

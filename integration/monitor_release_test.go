@@ -12,10 +12,10 @@ import (
 // they do not know.
 func startTwoHomes(t testing.TB, o nodeOptions, labels ...string) *twoHomes {
 	t.Helper()
-	in := newInternet(t)
-	h := &twoHomes{site: in.newSite(10), address: map[*machine]string{}}
-	h.server, h.b, h.c = in.newMachine(o).atPublic(1), in.newMachine(o).atSite(h.site, 12), in.newMachine(o).atSite(in.newSite(20), 13)
-	for _, m := range []*machine{h.server, h.b, h.c} {
+	in := newLab(t)
+	h := &twoHomes{site: in.newSite(10), address: map[*node]string{}}
+	h.server, h.b, h.c = in.newNode(o).atPublic(1), in.newNode(o).atSite(h.site, 12), in.newNode(o).atSite(in.newSite(20), 13)
+	for _, m := range []*node{h.server, h.b, h.c} {
 		m.host.Run(t, "nft", `table inet filter { chain input { type filter hook input priority 0; policy drop;
 			ct state established,related accept; iifname lo accept; meta l4proto { tcp, udp } th dport { 53, 9640 } accept; }; }`)
 		if m == h.server {

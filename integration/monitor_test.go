@@ -10,13 +10,13 @@ import (
 
 // twoHomes is a public server and two machines behind different NATs. Each has a container app-NAME.
 type twoHomes struct {
-	server, b, c *machine
+	server, b, c *node
 	site         *lanSite // of b
-	address      map[*machine]string
+	address      map[*node]string
 }
 
 // addresses returns those of the machines' containers, sorted.
-func (h *twoHomes) addresses(of ...*machine) (list []string) {
+func (h *twoHomes) addresses(of ...*node) (list []string) {
 	for _, m := range of {
 		list = append(list, h.address[m])
 	}
@@ -25,7 +25,7 @@ func (h *twoHomes) addresses(of ...*machine) (list []string) {
 }
 
 // sees waits until `node ls` shows another machine as "STATUS PATH MACHINE", with a round trip.
-func (m *machine) sees(other *machine, want string) {
+func (m *node) sees(other *node, want string) {
 	m.t.Helper()
 	m.eventually(fmt.Sprintf("%s sees %s as %s", m.name, other.name, want), func() error {
 		var list struct{ Items []api.Node }

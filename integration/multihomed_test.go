@@ -58,7 +58,7 @@ func serves(name string) []string {
 // TestContainerInSeveralNetworks: by label, behind stellar-runc, by hand and by nerdctl's --net.
 func TestContainerInSeveralNetworks(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t, upstreamPlugins)
+	b := startNerdctlNode(t, upstreamPlugins)
 	b.cli("network", "create", "front")
 	b.cli("network", "create", "back", "--internal")
 	b.cli("network", "create", "third")

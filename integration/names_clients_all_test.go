@@ -22,10 +22,10 @@ func TestNamesOfAllClients(t *testing.T) {
 // was recreated, and never the other project's.
 func TestNamesOfCompose(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t, upstreamPlugins)
+	b := startNerdctlNode(t, upstreamPlugins)
 	b.stellar("cni", "install")
 	const common = "image: " + testx.BusyboxName + ", pull_policy: never, networks: [stellar], stop_signal: SIGKILL"
-	file := filepath.Join(b.dir, "compose.yaml")
+	file := filepath.Join(b.folders, "compose.yaml")
 	if err := os.WriteFile(file, []byte(`services:
   db: {`+common+`, command: [/bin/sleep, infinity], container_name: "${COMPOSE_PROJECT_NAME}-database"}
   app: {`+common+`, command: [/bin/sleep, infinity], depends_on: [db]}
@@ -99,7 +99,7 @@ func TestCheckNamesMissingResolvConf(t *testing.T) {
 // of that server. A service's own dns takes precedence.
 func TestComposeWithGlobalDNS(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	b.outside.Run(t, "ip", "address", "add", "192.0.2.253/32", "dev", "lo")
 	officeResolver(t, b.outside, "192.0.2.254:53", net.IPv4(192, 0, 2, 77))
 	officeResolver(t, b.outside, "192.0.2.253:53", net.IPv4(192, 0, 2, 78))

@@ -46,7 +46,7 @@ type namingOption struct {
 	ownDNS   bool     // Stellar's name server is not in resolv.conf
 	sidecar  bool     // the files are those of a second container in its network namespace
 	old      bool     // nerdctl has not recorded its DNS flags
-	change   func(b *nerdctlBed, c namingClient, name string) (add, remove string)
+	change   func(b *node, c namingClient, name string) (add, remove string)
 }
 
 var namingOptions = []namingOption{
@@ -60,12 +60,12 @@ var namingOptions = []namingOption{
 	{name: "add-host", flags: []string{"--add-host", "extra:192.0.2.8"}, hosts: " extra\n"},
 	{name: "sidecar", flags: []string{"--dns-search", "corp.test"}, conf: []string{" corp.test"}, sidecar: true},
 	{name: "old", flags: []string{"--dns-search", "corp.test"}, conf: []string{" stellar.internal corp.test"}, old: true},
-	{name: "rename", change: func(b *nerdctlBed, _ namingClient, name string) (add, remove string) {
+	{name: "rename", change: func(b *node, _ namingClient, name string) (add, remove string) {
 		b.must("rename", name, name+"-new")
 		return name + "-new", name
 	}},
 	{name: "relabel", flags: []string{"--label", "stellar.io/hostname=%-old"}, ctr: true, names: []string{"%-old"}, fullName: "%-old",
-		change: func(b *nerdctlBed, c namingClient, name string) (add, remove string) {
+		change: func(b *node, c namingClient, name string) (add, remove string) {
 			id := name
 			if c.flags != nil {
 				id = b.idOf(name)
@@ -85,7 +85,7 @@ func TestNamesOfClients(t *testing.T) {
 // names and files.
 func namesOfClients(t *testing.T, wanted func(client, option int) bool) {
 	t.Helper()
-	b := newNerdctlBed(t, upstreamPlugins)
+	b := startNerdctlNode(t, upstreamPlugins)
 	b.cli("network", "create", "front")
 	b.stellar("cni", "install")
 	b.stellar("cni", "install", "--network", "front")
@@ -134,25 +134,25 @@ func expand(list []string, name string) (out []string) {
 	return out
 }
 
-func (b *nerdctlBed) sleeper(name string, flags ...string) {
+func (b *node) sleeper(name string, flags ...string) {
 	b.t.Helper()
 	b.must(slices.Concat([]string{"run", "-d", "--pull=never", "--name", name}, flags, []string{testx.BusyboxName, "/bin/sleep", "infinity"})...)
 }
 
-func (b *nerdctlBed) idOf(name string) string {
+func (b *node) idOf(name string) string {
 	b.t.Helper()
 	words := strings.Fields(b.must("inspect", "-f", "{{.ID}}", name))
 	return words[len(words)-1] // after any warnings
 }
 
-func (b *nerdctlBed) setLabel(id, label string) {
+func (b *node) setLabel(id, label string) {
 	b.t.Helper()
 	if _, err := b.containerd.Ctr("containers", "label", id, label); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-func (b *nerdctlBed) startNamed(c namingClient, o namingOption, name string) {
+func (b *node) startNamed(c namingClient, o namingOption, name string) {
 	b.t.Helper()
 	flags := slices.Concat(c.flags, expand(o.flags, name))
 	switch {
@@ -163,7 +163,7 @@ func (b *nerdctlBed) startNamed(c namingClient, o namingOption, name string) {
 		b.setLabel(b.idOf(name), "nerdctl/dns=")
 		b.must("start", name)
 	case o.toml != "":
-		path := filepath.Join(b.dir, "nerdctl.toml")
+		path := filepath.Join(b.folders, "nerdctl.toml")
 		if err := os.WriteFile(path, []byte(o.toml), 0o600); err != nil {
 			b.t.Fatal(err)
 		}
@@ -194,7 +194,7 @@ func (n *node) inspect(name string) (d inspected, err error) {
 }
 
 // awaitNamed waits until the container is attached, and returns its address.
-func (b *nerdctlBed) awaitNamed(name string) (address string) {
+func (b *node) awaitNamed(name string) (address string) {
 	b.t.Helper()
 	b.eventually(name+" is attached", func() error {
 		d, err := b.inspect(name)
@@ -207,13 +207,13 @@ func (b *nerdctlBed) awaitNamed(name string) (address string) {
 	return address
 }
 
-func (b *nerdctlBed) checkFiles(c namingClient, o namingOption, name string) error {
+func (b *node) checkFiles(c namingClient, o namingOption, name string) error {
 	d, err := b.inspect(name)
 	if err != nil {
 		return err
 	}
 	if o.sidecar {
-		d.PID = b.pid(name + "-sidecar")
+		d.PID = b.nerdctlPID(name + "-sidecar")
 	}
 	etc := "/proc/" + strconv.Itoa(d.PID) + "/root/etc/"
 	conf, confErr := os.ReadFile(etc + "resolv.conf")

@@ -25,7 +25,7 @@ func TestNamesAfterDetachDocker(t *testing.T) {
 	form([]*node{b.node})
 	b.importImage()
 	b.engine("network", "create", "inner")
-	m := newMovingBed(b.nerdctlBed)
+	m := newMovingBed(b.node)
 	for _, network := range []string{"front", "back"} {
 		b.cli("network", "set", network, "--allow-namespace", "default,moby")
 	}

@@ -15,13 +15,13 @@ import (
 
 // movingBed is a node with a db in each of the networks front and back, and grants both ways.
 type movingBed struct {
-	*nerdctlBed
+	*node
 	db   map[string]string // its address by network
 	pids map[string]int    // of the containers that change their networks, and their sidecars
 }
 
-func newMovingBed(b *nerdctlBed) *movingBed {
-	m := &movingBed{nerdctlBed: b, db: map[string]string{}, pids: map[string]int{}}
+func newMovingBed(b *node) *movingBed {
+	m := &movingBed{node: b, db: map[string]string{}, pids: map[string]int{}}
 	for _, network := range []string{"front", "back"} {
 		b.cli("network", "create", network)
 		b.runContainer(testx.Run{ID: "db-" + network, Labels: networked("network", network, "aliases", "db"), Args: []string{"/bin/sleep", "infinity"}})
@@ -85,7 +85,7 @@ func TestNamesAfterDetach(t *testing.T) {
 }
 
 func namesAfterDetach(t *testing.T, mode string) {
-	m := newMovingBed(newNerdctlBedInMode(t, mode, upstreamPlugins))
+	m := newMovingBed(startNerdctlNodeInMode(t, mode, upstreamPlugins))
 	for id, flags := range map[string][]string{"plain": nil, "readonly": {"--read-only"}, "wrapped": {"--runc-binary", runcWrapper(t)}} {
 		m.runContainer(testx.Run{ID: id, Labels: networked("network", "front,back"), Flags: flags, Args: []string{"/bin/sleep", "infinity"}})
 		m.awaitNetworks(id, "front* back")
@@ -98,7 +98,7 @@ func namesAfterDetach(t *testing.T, mode string) {
 	for name, network := range map[string]string{"label": "none", "beside": "bridge"} {
 		m.sleeper(name, "--net", network, "-l", "stellar.io/network=front,back", "--dns-search", "corp.test")
 		m.sleeper(name+"-sidecar", "--network", "container:"+name)
-		m.pids[name], m.pids[name+"-sidecar"] = m.pid(name), m.pid(name+"-sidecar")
+		m.pids[name], m.pids[name+"-sidecar"] = m.nerdctlPID(name), m.nerdctlPID(name+"-sidecar")
 	}
 	const edit = "options timeout:1\n"
 	if err := os.WriteFile(m.path("plain", "resolv.conf"), []byte(m.file("plain", "resolv.conf")+edit), 0o644); err != nil {

@@ -28,12 +28,12 @@ services:
 // TestProbesAndPortsInCompose runs the project on one machine, where Docker's resolver knows all replicas too.
 func TestProbesAndPortsInCompose(t *testing.T) {
 	t.Parallel()
-	for engine, start := range map[string]func(*testing.T) *composeBed{
-		"docker": func(t *testing.T) *composeBed {
-			return newInternet(t).newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) }).composeBed
+	for engine, start := range map[string]func(*testing.T) *node{
+		"docker": func(t *testing.T) *node {
+			return newLab(t).newNode(nodeOptions{docker: debianDocker}).atPublic(1)
 		},
-		"nerdctl": func(t *testing.T) *composeBed {
-			return newComposeBed(newInternet(t).newMachine(withCompose(t, nodeOptions{})).atPublic(1).node)
+		"nerdctl": func(t *testing.T) *node {
+			return newLab(t).newNode(nodeOptions{nerdctl: true}).atPublic(1)
 		},
 	} {
 		t.Run(engine, func(t *testing.T) {
@@ -53,7 +53,7 @@ func TestProbesAndPortsInCompose(t *testing.T) {
 	}
 }
 
-func checkProbedProject(b *composeBed) {
+func checkProbedProject(b *node) {
 	const client = "shop-client-1"
 	run := func(container, script string) {
 		b.t.Helper()

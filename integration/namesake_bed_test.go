@@ -27,7 +27,7 @@ type namesakeBed struct {
 }
 
 type namesakeMachine struct {
-	*dockerBed
+	*node
 	traefik *composeDir
 	outside *testx.NetNS // where the visitors of Traefik are
 	address string       // of the machine, for these visitors
@@ -39,14 +39,14 @@ type namesakeMachine struct {
 // newNamesakeBed starts all containers under plain Docker. No agent runs yet.
 func newNamesakeBed(t *testing.T, g namesakeHosts) *namesakeBed {
 	traefikMounts(t) // skips the test if Traefik is missing
-	in := newInternet(t)
+	in := newLab(t)
 	site := in.newSite(10)
 	serveResolvers(t, in)
-	server := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
-	home := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(site, 12) })
+	server := in.newNode(nodeOptions{docker: debianDocker}).atPublic(1)
+	home := in.newNode(nodeOptions{docker: debianDocker}).atSite(site, 12)
 	b := &namesakeBed{namesakeHosts: g, t: t, differing: map[namesakeRequest]bool{}, machines: [2]*namesakeMachine{
-		{dockerBed: server, outside: in.lan.Outside, address: "192.0.2.1", usesVariables: true},
-		{dockerBed: home, outside: site.router, address: "192.168.1.12"},
+		{node: server, outside: in.lan.Outside, address: "192.0.2.1", usesVariables: true},
+		{node: home, outside: site.router, address: "192.168.1.12"},
 	}}
 
 	var commands [2][][]string
@@ -162,7 +162,7 @@ func (b *namesakeBed) formCluster() {
 	server.startAgent("--init")
 	home.startAgent()
 	server.awaitReady()
-	home.machine.joinAt(server.machine, server.address)
+	home.node.joinAt(server.node, server.address)
 }
 
 // switchToDiscovery follows docs/guides/traefik.md for both Traefiks.

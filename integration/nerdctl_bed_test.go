@@ -45,21 +45,14 @@ const (
 	upstreamPlugins = "/opt/cni/bin"
 )
 
-// nerdctlBed is a node whose containers nerdctl makes.
-type nerdctlBed struct {
-	*node
-	dir     string // of ownFolders
-	nerdctl string
-}
-
-// newNerdctlBed starts a node that has the reference plugins in the given folders alone.
-func newNerdctlBed(t *testing.T, pluginFolders ...string) *nerdctlBed {
+// startNerdctlNode starts a node that has the reference plugins in the given folders alone.
+func startNerdctlNode(t *testing.T, pluginFolders ...string) *node {
 	t.Helper()
-	return newNerdctlBedInMode(t, "", pluginFolders...)
+	return startNerdctlNodeInMode(t, "", pluginFolders...)
 }
 
-// newNerdctlBedInMode is newNerdctlBed with nodeOptions.mode.
-func newNerdctlBedInMode(t *testing.T, mode string, pluginFolders ...string) *nerdctlBed {
+// startNerdctlNodeInMode is startNerdctlNode with nodeOptions.mode.
+func startNerdctlNodeInMode(t *testing.T, mode string, pluginFolders ...string) *node {
 	t.Helper()
 	testx.NeedContainerd(t, testx.VersionForNerdctl())
 	need.Programs(t, "unshare", "iptables", debianPlugins+"/host-local")
@@ -76,11 +69,11 @@ func newNerdctlBedInMode(t *testing.T, mode string, pluginFolders ...string) *ne
 	n.flags = []string{"--config", n.holdConfig(true)}
 	n.startAgent("--init")
 	n.awaitReady()
-	b := &nerdctlBed{node: n, dir: dir, nerdctl: nerdctl}
+	n.folders, n.nerdctl = dir, nerdctl
 	t.Cleanup(func() {
-		out, err := b.do("ps", "-aq")
+		out, err := n.do("ps", "-aq")
 		for _, id := range strings.Fields(out) {
-			if _, e := b.do("rm", "-f", id); e != nil {
+			if _, e := n.do("rm", "-f", id); e != nil {
 				err = errors.Join(err, e)
 			}
 		}
@@ -88,7 +81,7 @@ func newNerdctlBedInMode(t *testing.T, mode string, pluginFolders ...string) *ne
 			t.Logf("clean up: %v", err)
 		}
 	})
-	return b
+	return n
 }
 
 // placePlugins prepares dir for ownFolders. It writes only below dir: the distribution's
@@ -110,7 +103,7 @@ func placePlugins(dir string, folders []string) error {
 }
 
 // within runs a program where containerd runs, and returns what it wrote.
-func (b *nerdctlBed) within(args ...string) (string, error) {
+func (b *node) within(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	// Entering a mount namespace leaves a chroot; --root and --wd return to it.
@@ -129,12 +122,12 @@ func (b *nerdctlBed) within(args ...string) (string, error) {
 }
 
 // do runs nerdctl.
-func (b *nerdctlBed) do(args ...string) (string, error) {
+func (b *node) do(args ...string) (string, error) {
 	return b.within(append([]string{b.nerdctl, "--address", b.containerd.Address, "--cgroup-manager", "cgroupfs"}, args...)...)
 }
 
 // must is do for what has to work.
-func (b *nerdctlBed) must(args ...string) string {
+func (b *node) must(args ...string) string {
 	b.t.Helper()
 	out, err := b.do(args...)
 	if err != nil {
@@ -143,9 +136,9 @@ func (b *nerdctlBed) must(args ...string) string {
 	return out
 }
 
-// sees runs a container to its end and returns the network that its program saw at its
+// firstSight runs a container to its end and returns the network that its program saw at its
 // first instruction.
-func (b *nerdctlBed) sees(flags ...string) (sight, error) {
+func (b *node) firstSight(flags ...string) (sight, error) {
 	out, err := b.do(append(append([]string{"run", "--rm", "--pull=never"}, flags...), testx.ProbeName, "/bin/probe", "now")...)
 	if err != nil {
 		return sight{}, err
@@ -159,13 +152,13 @@ func (b *nerdctlBed) sees(flags ...string) (sight, error) {
 }
 
 // keep starts a container that shall run always.
-func (b *nerdctlBed) keep(name string, flags ...string) {
+func (b *node) keep(name string, flags ...string) {
 	b.t.Helper()
 	b.must(append(append([]string{"run", "-d", "--pull=never", "--restart=always", "--name", name}, flags...), testx.BusyboxName, "/bin/sleep", "infinity")...)
 }
 
-// pid is the container's process, 0 if it does not run.
-func (b *nerdctlBed) pid(name string) int {
+// nerdctlPID is the container's process, 0 if it does not run.
+func (b *node) nerdctlPID(name string) int {
 	b.t.Helper()
 	out, err := b.do("inspect", "-f", "{{.State.Status}} {{.State.Pid}}", name)
 	if fields := strings.Fields(out); err == nil && len(fields) >= 2 && fields[len(fields)-2] == "running" {
@@ -176,13 +169,13 @@ func (b *nerdctlBed) pid(name string) int {
 }
 
 // comesBack restarts the container, kills it, and waits until it runs again.
-func (b *nerdctlBed) comesBack(when, name string) {
+func (b *node) comesBack(when, name string) {
 	b.t.Helper()
 	if _, err := b.do("restart", "-t", "0", name); err != nil {
 		b.t.Errorf("%s: %v", when, err)
 		return
 	}
-	old := b.pid(name)
+	old := b.nerdctlPID(name)
 	if old == 0 {
 		b.t.Errorf("%s: %s does not run after its restart", when, name)
 		return
@@ -191,7 +184,7 @@ func (b *nerdctlBed) comesBack(when, name string) {
 		b.t.Fatal(err)
 	}
 	b.eventually(when+": "+name+", which shall run always, runs again", func() error {
-		if pid := b.pid(name); pid == 0 || pid == old {
+		if pid := b.nerdctlPID(name); pid == 0 || pid == old {
 			return errors.New("not yet")
 		}
 		return nil
@@ -199,9 +192,9 @@ func (b *nerdctlBed) comesBack(when, name string) {
 }
 
 // stellar runs our command line where containerd runs.
-func (b *nerdctlBed) stellar(args ...string) string {
+func (b *node) stellar(args ...string) string {
 	b.t.Helper()
-	socket := "unix://" + filepath.Join(b.node.dir, "run", "stellar.sock")
+	socket := "unix://" + filepath.Join(b.dir, "run", "stellar.sock")
 	out, err := b.within(append([]string{binary, "-a", socket}, args...)...)
 	if err != nil {
 		b.t.Fatal(err)
@@ -213,7 +206,7 @@ func (b *nerdctlBed) stellar(args ...string) string {
 // hiding the distribution's plugins from a node leaves them on the machine.
 func TestOwnFoldersProtectTheMachine(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t)
+	b := startNerdctlNode(t)
 	if out, err := exec.Command("sh", "-c", inOwnFolders, "sh", "true").CombinedOutput(); err == nil || !strings.Contains(string(out), "refused") {
 		t.Errorf("a command outside the private mounts: %v: %s", err, out)
 	}

@@ -27,13 +27,13 @@ func TestNerdctl(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			b := newNerdctlBed(t, tt.folders...)
+			b := startNerdctlNode(t, tt.folders...)
 			if len(tt.folders) > 0 {
 				b.keep(tt.name)
 			}
 			b.stellar("cni", "install")
 			if len(tt.folders) == 0 {
-				if s, err := b.sees("--net", "none"); err != nil || len(s.Default) > 0 {
+				if s, err := b.firstSight("--net", "none"); err != nil || len(s.Default) > 0 {
 					t.Errorf("--net none: %+v %v", s, err)
 				}
 				// Who has read the warning installs the distribution's package.
@@ -56,7 +56,7 @@ func TestNerdctl(t *testing.T) {
 			b.comesBack("uninstalled", tt.name)
 			b.stellar("cni", "install", "--name", "second")
 			b.stellar("cni", "uninstall", "-y", "--all") // what a purge does
-			if _, err := b.sees(); err != nil {
+			if _, err := b.firstSight(); err != nil {
 				t.Errorf("purged: %v", err)
 			}
 			if out, err := b.within("find", "/opt", "/usr/lib", "-path", "*cni*stellar*", "-o", "-path", "/opt*", "-type", "l"); err != nil || out != "" {
@@ -68,12 +68,12 @@ func TestNerdctl(t *testing.T) {
 }
 
 // networks starts a container on nerdctl's network, and one on ours if it is there.
-func (b *nerdctlBed) networks(when string) {
+func (b *node) networks(when string) {
 	b.t.Helper()
-	if s, err := b.sees(); err != nil || !strings.HasPrefix(s.address("eth0").String(), "10.4.0.") {
+	if s, err := b.firstSight(); err != nil || !strings.HasPrefix(s.address("eth0").String(), "10.4.0.") {
 		b.t.Errorf("%s: nerdctl's own network: %+v %v", when, s, err)
 	}
-	s, err := b.sees("--net", "stellar")
+	s, err := b.firstSight("--net", "stellar")
 	if when == "uninstalled" {
 		if err == nil || !strings.Contains(err.Error(), "stellar") {
 			b.t.Errorf("%s: --net stellar: %+v %v", when, s, err)
@@ -86,9 +86,9 @@ func (b *nerdctlBed) networks(when string) {
 }
 
 // composes starts and ends a project with a network of its own and a service on ours.
-func (b *nerdctlBed) composes(project string) {
+func (b *node) composes(project string) {
 	b.t.Helper()
-	file := filepath.Join(b.dir, "compose.yaml")
+	file := filepath.Join(b.folders, "compose.yaml")
 	const text = `
 services:
   own: {image: "docker.io/stellar/busybox:test", pull_policy: never, command: /bin/sleep infinity, stop_grace_period: 0s}
@@ -110,7 +110,7 @@ networks:
 // other's, and a way to our network.
 func TestNerdctlTwoNetworks(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t, debianPlugins)
+	b := startNerdctlNode(t, debianPlugins)
 	b.stellar("cni", "install")
 	neighbour := b.start("neighbour")
 	for i := range 4 {

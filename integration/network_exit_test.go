@@ -18,13 +18,13 @@ import (
 func TestExitCommands(t *testing.T) {
 	t.Parallel()
 	const recipient = "192.0.2.77"
-	in := newInternet(t)
+	in := newLab(t)
 	in.newVisitor(77)
-	server := in.newMachine(nodeOptions{}).atPublic(1)
-	home := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
-	spare := in.newMachine(nodeOptions{}).atPublic(2)
+	server := in.newNode(nodeOptions{}).atPublic(1)
+	home := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
+	spare := in.newNode(nodeOptions{}).atPublic(2)
 	spare.host.Run(t, "iptables", "-P", "FORWARD", "DROP") // Docker and ufw set this policy.
-	for _, m := range []*machine{server, home, spare} {
+	for _, m := range []*node{server, home, spare} {
 		m.startAgent()
 	}
 	server.cli("cluster", "init", "--yes")
@@ -33,7 +33,7 @@ func TestExitCommands(t *testing.T) {
 	spare.awaitReady()
 	home.upProject(projectOf("mail", false, api.ProjectNetwork{Name: "mail"}, api.ProjectNetwork{Name: "game"}))
 	home.respond("smtp", "network", "mail")
-	home.takes("tunnel", server.node, spare.node)
+	home.takes("tunnel", server, spare)
 	backup := server.backup()
 
 	t.Log("A node has one gateway.")
@@ -69,7 +69,7 @@ func TestExitCommands(t *testing.T) {
 
 	t.Log("The server is restored from a backup without the exits.")
 	server.powerOff()
-	restored := in.newMachine(nodeOptions{}).atPublic(1)
+	restored := in.newNode(nodeOptions{}).atPublic(1)
 	restored.startAgent()
 	restored.cli("cluster", "restore", backup, "--wait", "0s")
 	restored.awaitReady()
@@ -106,14 +106,14 @@ func TestExitCommands(t *testing.T) {
 func TestExitDiagnosisWithDocker(t *testing.T) {
 	t.Parallel()
 	const recipient = "192.0.2.77"
-	in := newInternet(t)
+	in := newLab(t)
 	in.newVisitor(77)
-	site, server := in.newSite(10), in.newMachine(nodeOptions{}).atPublic(1)
-	home := in.newDockerBed(nodeOptions{images: []testx.Image{testx.MustProbe(t)}}, func(m *machine) *machine { return m.atSite(site, 12) })
+	site, server := in.newSite(10), in.newNode(nodeOptions{}).atPublic(1)
+	home := in.newNode(nodeOptions{docker: debianDocker, images: []testx.Image{testx.MustProbe(t)}}).atSite(site, 12)
 	server.startAgent()
 	server.cli("cluster", "init", "--network", "10.64.0.0/12")
 	home.startAgent()
-	home.machine.joinAt(server, "192.0.2.1")
+	home.joinAt(server, "192.0.2.1")
 	project := func(name string) *composeDir {
 		const file = "services: {app: {container_name: %s, image: %q, pull_policy: never, stop_signal: SIGKILL, command: [probe, respond, app, '7000']}}"
 		return home.project(name, fmt.Sprintf(file, name, testx.ProbeName))
@@ -122,7 +122,7 @@ func TestExitDiagnosisWithDocker(t *testing.T) {
 	home.stellarDocker("connect", "connected_default")
 	managed := project("managed")
 	managed.compose("up", "-d")
-	home.takes("tunnel", server.node)
+	home.takes("tunnel", server)
 
 	for _, name := range []string{"connected", "managed"} {
 		server.cli("network", "set", name+"-default", "--exit", server.name)

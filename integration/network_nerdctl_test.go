@@ -12,7 +12,7 @@ import (
 // TestNetworkOfNerdctl: a network of Stellar's is one of nerdctl's, and apart from the others.
 func TestNetworkOfNerdctl(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t, upstreamPlugins)
+	b := startNerdctlNode(t, upstreamPlugins)
 	b.cli("network", "create", "staging", "--subnet", "10.99.0.0/16", "--subnet-prefix", "24")
 	b.stellar("cni", "install", "--network", "staging")
 	b.start("plain")

@@ -14,13 +14,13 @@ import (
 // in it. The project outlives the loss of the server, whose backup is older, and goes with its last node.
 func TestProjectAcrossHomes(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server := in.newMachine(nodeOptions{}).atPublic(1)
-	b, c := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12), in.newMachine(nodeOptions{}).atSite(in.newSite(20), 22)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{}).atPublic(1)
+	b, c := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12), in.newNode(nodeOptions{}).atSite(in.newSite(20), 22)
 	server.startAgent("--init")
 	server.awaitReady()
 	server.cli("network", "create", "small", "--subnet", "172.30.0.0/24", "--subnet-prefix", "25")
-	join := func(m *machine) {
+	join := func(m *node) {
 		m.startAgent()
 		m.cli("cluster", "join", "192.0.2.1", "--token-file", writeConfig(t, server.token("--role", "node")))
 		m.awaitReady()
@@ -38,7 +38,7 @@ func TestProjectAcrossHomes(t *testing.T) {
 	c.in("small", "grown")
 	c.firstReply("web", db.Address)
 	c.firstReply("grown", old.Address)
-	c.takes("relay", b.node)
+	c.takes("relay", b)
 	c.cannot("grown", db.Address)
 
 	b.refusesProject(api.CodeConflict, "belongs to project shop", projectOf("blog", false, back))
@@ -47,7 +47,7 @@ func TestProjectAcrossHomes(t *testing.T) {
 	if _, err := b.client().UpProject(t.Context(), projectOf("blog", false, api.ProjectNetwork{Name: "blog"})); err == nil || !strings.Contains(err.Error(), "no leader") {
 		t.Errorf("a new project without a leader: %v", err)
 	}
-	fresh := in.newMachine(nodeOptions{}).atPublic(1)
+	fresh := in.newNode(nodeOptions{}).atPublic(1)
 	fresh.startAgent()
 	fresh.cli("cluster", "restore", file, "--wait", "0s")
 	fresh.awaitReady()

@@ -124,9 +124,9 @@ func (n *node) interruptsJoin(on *node, server *sshd.Server, args ...string) {
 func TestNodeAdd(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
-	in := newInternet(t)
-	a, b := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
-	home := in.newMachine(nodeOptions{}).atSite(in.newSite(3), 10)
+	in := newLab(t)
+	a, b := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atPublic(2)
+	home := in.newNode(nodeOptions{}).atSite(in.newSite(3), 10)
 	a.startAgent("--init")
 	b.startAgent("--init")
 	home.startAgent()
@@ -153,8 +153,8 @@ func TestNodeAdd(t *testing.T) {
 	a.awaitNoValidToken()
 	// A port that drops packets keeps the join waiting.
 	a.host.Run(t, "nft", "table ip test { chain in { type filter hook input priority 0; tcp dport 2 drop; }; }")
-	a.interruptsJoin(a.node, sshdB, "node", "add", "root@remote", "--server", "192.0.2.1:2", "--role", "node")
-	a.interruptsJoin(home.node, sshdA, "cluster", "join", "--ssh", "root@remote", "192.0.2.1:2")
+	a.interruptsJoin(a, sshdB, "node", "add", "root@remote", "--server", "192.0.2.1:2", "--role", "node")
+	a.interruptsJoin(home, sshdA, "cluster", "join", "--ssh", "root@remote", "192.0.2.1:2")
 
 	before := sshdB.Connections()
 	a.startWithSSH(sshdB, "node", "add", "ssh://admin@192.0.2.2:2222").ends(0, "already installed", "Role:     server", "Path:     tunnel to b")

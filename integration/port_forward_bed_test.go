@@ -25,7 +25,7 @@ type visitor struct {
 }
 
 // newVisitor connects a machine with the public address 192.0.2.host.
-func (in *internet) newVisitor(host int) visitor {
+func (in *lab) newVisitor(host int) visitor {
 	c := visitor{in.t, testx.NewNetNS(in.t), fmt.Sprint("192.0.2.", host)}
 	in.connect(c.host, "eth0", host)
 	return c
@@ -95,14 +95,14 @@ func (c visitor) getsNothing(network, to string) {
 }
 
 // respond starts a container that answers on the ports 7000 and 7001, and comes back at each boot.
-func (m *machine) respond(id string, labels ...string) {
+func (m *node) respond(id string, labels ...string) {
 	m.t.Helper()
 	m.launchResponder(id, labels...)
 	m.await(id, "attached")
 }
 
 // launchResponder is respond without the wait, which needs a leader.
-func (m *machine) launchResponder(id string, labels ...string) {
+func (m *node) launchResponder(id string, labels ...string) {
 	m.t.Helper()
 	m.containers = append(m.containers, id)
 	m.runContainer(testx.Run{ID: id, Image: testx.ProbeName, Labels: networked(labels...), Args: []string{"probe", "respond", id, "7000", "7001"}})

@@ -29,20 +29,20 @@ func (n *node) moveForwardedPorts(listener string) {
 // The port keeps its allow-list through the reboots.
 func TestForwardedPortLasts(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	leader, server := in.newMachine(nodeOptions{}).atPublic(2), in.newMachine(nodeOptions{}).atPublic(1)
+	in := newLab(t)
+	leader, server := in.newNode(nodeOptions{}).atPublic(2), in.newNode(nodeOptions{}).atPublic(1)
 	site := in.newSite(10)
-	home, client := in.newMachine(nodeOptions{}).atSite(site, 12), in.newVisitor(77)
+	home, client := in.newNode(nodeOptions{}).atSite(site, 12), in.newVisitor(77)
 	leader.startAgent()
 	leader.cli("cluster", "init", "--yes")
 	server.startAgent()
 	server.cli("cluster", "join", "192.0.2.2", "--follow", "--token-file", writeConfig(t, leader.token("--role", "node")))
 	home.startAgent()
 	home.joinAt(leader, "192.0.2.2")
-	replica := func(m *machine, id string) {
+	replica := func(m *node, id string) {
 		m.launchResponder(id, "service", "game", "ready", "tcp:7000")
 	}
-	remove := func(m *machine, id string) {
+	remove := func(m *node, id string) {
 		m.containers = nil
 		if err := m.containerd.Remove("default", id); err != nil {
 			t.Fatal(err)
@@ -92,7 +92,7 @@ func TestForwardedPortLasts(t *testing.T) {
 	remove(home, "one")
 	replica(home, "three")
 	plays("three")
-	for _, m := range []*machine{server, home} {
+	for _, m := range []*node{server, home} {
 		m.powerOff()
 		m.powerOn()
 		plays("three")

@@ -31,19 +31,19 @@ networks: {default: {}, back: {internal: true}}
 // TestForwardedPort leads ports of a server to sshd and a UDP server in Docker at home, with ufw on both machines.
 func TestForwardedPort(t *testing.T) {
 	t.Parallel()
-	in, images := newInternet(t), nodeOptions{images: []testx.Image{testx.MustProbe(t)}}
-	server := in.newMachine(nodeOptions{}).atPublic(1)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{}).atPublic(1)
 	site := in.newSite(10)
-	home := in.newDockerBed(images, func(m *machine) *machine { return m.atSite(site, 12) })
+	home := in.newNode(nodeOptions{docker: debianDocker, images: []testx.Image{testx.MustProbe(t)}}).atSite(site, 12)
 	client := in.newVisitor(77)
 	// The clients' path loses ICMP, so TCP must not depend on it.
 	in.lan.Outside.Run(t, "nft", "table ip blackhole { chain f { type filter hook forward priority 0; icmp type destination-unreachable drop; }; }")
 	server.installFirewalls().sh("ufw allow 9640; ufw --force enable")
-	home.machine.installFirewalls().sh("ufw --force enable")
+	home.installFirewalls().sh("ufw --force enable")
 	server.startAgent()
 	server.cli("cluster", "init", "--network", "auto")
 	home.startAgent()
-	home.machine.joinAt(server, "192.0.2.1")
+	home.joinAt(server, "192.0.2.1")
 	project := home.project("code", codeProject)
 	project.compose("up", "-d")
 	git := sshd.Start(t, sshd.Config{Netns: "/proc/" + home.docker("inspect", "-f", "{{.State.Pid}}", "code-git-1") + "/ns/net", Listen: ":22"})
@@ -60,7 +60,7 @@ func TestForwardedPort(t *testing.T) {
 	if log, err := os.ReadFile(git.Dir + "/log"); !strings.Contains(string(log), "Accepted publickey for root from "+client.address+" ") {
 		t.Errorf("the log of sshd lacks the client's address: %v\n%s", err, log)
 	}
-	for _, n := range []*node{server.node, home.node} {
+	for _, n := range []*node{server, home} {
 		n.awaitPort("a 2222/tcp", "b", "")
 		n.awaitNoFindings()
 		n.cli("trace", client.address, "a:2222")
@@ -70,7 +70,7 @@ func TestForwardedPort(t *testing.T) {
 	home.cli("trace", "code-git-1", "a:2222")
 
 	lost := client.keepsAsking("192.0.2.1:27015")
-	for _, n := range []*node{server.node, home.node} {
+	for _, n := range []*node{server, home} {
 		_ = n.stopAgent(syscall.SIGKILL) // the error is the signal
 		n.startAgent()
 		n.awaitReady()
@@ -85,7 +85,7 @@ func TestForwardedPort(t *testing.T) {
 	project.compose("up", "-d", "--force-recreate", "game")
 	client.gets("udp", "192.0.2.1:27015", "game 7000")
 
-	restrictClients(server.node, home.node, client, in.newVisitor(78), git)
+	restrictClients(server, home, client, in.newVisitor(78), git)
 	if !session.echoes(wait.Timeout) {
 		t.Error("the allow-list has cut the session of a listed client")
 	}
@@ -206,18 +206,18 @@ func (c visitor) keepsAsking(to string) (stop func() (sent, missing int)) {
 // TestForwardedPortOpensNothingElse has a server forge sources, through the tunnel and on a link.
 func TestForwardedPortOpensNothingElse(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
+	in := newLab(t)
 	rack := in.newSite(1)
 	rack.forwardTo(11)
-	server, peer := in.newMachine(nodeOptions{}).atSite(rack, 11), in.newMachine(nodeOptions{}).atSite(rack, 12)
+	server, peer := in.newNode(nodeOptions{}).atSite(rack, 11), in.newNode(nodeOptions{}).atSite(rack, 12)
 	site := in.newSwitch(in.newSite(10).router, "office", "192.168.5")
-	home := in.newMachine(nodeOptions{}).atSite(site, 13)
+	home := in.newNode(nodeOptions{}).atSite(site, 13)
 	client := in.newVisitor(77)
 	// The peer checks reverse paths strictly, and its default route leads elsewhere.
 	peer.host.Run(t, "sh", "-ec", "ip link add eth1 type veth peer name wan; ip link set eth1 up; ip link set wan up; ip address add 10.9.0.2/24 dev eth1; ip route add 192.0.2.77 via 10.9.0.1; sysctl -qw net.ipv4.conf.all.rp_filter=1")
 	server.startAgent()
 	server.cli("cluster", "init", "--yes", "--allow-from", "none")
-	for m, at := range map[*machine]string{peer: "192.168.1.11", home: "192.0.2.1"} {
+	for m, at := range map[*node]string{peer: "192.168.1.11", home: "192.0.2.1"} {
 		m.startAgent()
 		m.joinAt(server, at)
 	}
@@ -254,12 +254,12 @@ func TestForwardedPortOpensNothingElse(t *testing.T) {
 		peerTransit + ":8002":  {"10.9.0.7", "192.168.5.13", near, far},
 		near + ":7000":         {client.address},
 	})
-	stranger := in.newMachine(nodeOptions{}).atSite(rack, 66)
+	stranger := in.newNode(nodeOptions{}).atSite(rack, 66)
 	stranger.host.Run(t, "ip", "route", "add", peerTransit, "via", "192.168.1.12")
 	stranger.forges(map[string][]string{peerTransit + ":8002": {client.address, "192.168.1.66"}})
 	client.forges(map[string][]string{"192.0.2.1:8002": {far}, "192.0.2.1:8003": {"192.168.5.20", near}})
 	server.forges(map[string][]string{homeTransit + ":8003": {"198.51.100.9"}, peerTransit + ":8002": {"198.51.100.9"}})
-	for id, m := range map[string]*machine{"far": home, "near": peer} {
+	for id, m := range map[string]*node{"far": home, "near": peer} {
 		var got string
 		m.eventually("the genuine datagram arrives", func() error {
 			got += m.received(id)
@@ -273,7 +273,7 @@ func TestForwardedPortOpensNothingElse(t *testing.T) {
 		}
 	}
 	saved := server.host.Run(t, "nft", "list", "ruleset")
-	for _, m := range []*machine{server, peer, home} {
+	for _, m := range []*node{server, peer, home} {
 		m.host.Run(t, "nft", "-c", "-f", writeConfig(t, "flush ruleset\n"+m.host.Run(t, "nft", "list", "ruleset")))
 		m.host.Run(t, "nft", "flush", "ruleset")
 	}
@@ -286,7 +286,7 @@ func TestForwardedPortOpensNothingElse(t *testing.T) {
 
 // hidesNoVisitor forwards ports to a program of a host, and to a container whose VPN connects after `port add`. Both would
 // see a private address, so their public ports open only with --masquerade.
-func hidesNoVisitor(server, home *machine, client visitor) {
+func hidesNoVisitor(server, home *node, client visitor) {
 	home.background(home.host, probe, "respond", "program", "7100")
 	masqueraded := client
 	masqueraded.address = home.addExternal("program", "host", "7100")
@@ -318,7 +318,7 @@ func hidesNoVisitor(server, home *machine, client visitor) {
 
 // reusesServiceName removes the external service behind port 8011 while the cluster has no leader, and adds another one of
 // its name. The port stays closed until it is pinned anew.
-func reusesServiceName(server, home *machine, client visitor) {
+func reusesServiceName(server, home *node, client visitor) {
 	_ = server.stopAgent(syscall.SIGKILL) // The error is the signal.
 	home.cli("service", "rm", "program", "--yes")
 	_ = home.stopAgent(syscall.SIGKILL)
@@ -337,7 +337,7 @@ func reusesServiceName(server, home *machine, client visitor) {
 	server.cli("port", "rm", "8014")
 	server.cli("port", "add", "8011", "program:7100", "--masquerade", "--yes")
 	client.getsNothing("tcp", "192.0.2.1:8011")
-	for _, m := range []*machine{home, server} {
+	for _, m := range []*node{home, server} {
 		m.awaitPort(server.name+" 8011/tcp", "", cause.PortForward)
 	}
 	ports, err := server.forwardedPorts()
@@ -350,7 +350,7 @@ func reusesServiceName(server, home *machine, client visitor) {
 }
 
 // refusesPorts tries the ports that must be refused.
-func refusesPorts(server, home *machine) {
+func refusesPorts(server, home *node) {
 	server.background(server.host, probe, "serve", ":8100")
 	server.start("publisher", "publish", "8101:80")
 	server.eventually("the program listens", func() error { _, err := server.host.Output(probe, "call", "127.0.0.1:8100"); return err })
@@ -373,7 +373,7 @@ func transitOf(container string) string {
 	return netip.AddrFrom4([4]byte{a[0], a[1], a[2] | 3, 255}).String()
 }
 
-func (m *machine) forges(sources map[string][]string) { visitor{t: m.t, host: m.host}.forges(sources) }
+func (m *node) forges(sources map[string][]string) { visitor{t: m.t, host: m.host}.forges(sources) }
 
 // forges sends to each port a datagram from each source, which the responder records.
 func (c visitor) forges(sources map[string][]string) {
@@ -400,7 +400,7 @@ func (c visitor) forges(sources map[string][]string) {
 }
 
 // received returns the recorded datagrams of `probe respond` since the last call.
-func (m *machine) received(id string) (text string) {
+func (m *node) received(id string) (text string) {
 	inside(m.t, m.pidOf(id), func() error {
 		conn, err := net.Dial("tcp4", "127.0.0.1:7099")
 		if err != nil {

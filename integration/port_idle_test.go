@@ -60,8 +60,8 @@ func TestIdlePortsSendNothing(t *testing.T) {
 	for name, listenerFirst := range map[string]bool{"listener first": true, "target first": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			in := newInternet(t)
-			server, home := in.newMachine(old).atPublic(1), in.newMachine(old).atSite(in.newSite(10), 12)
+			in := newLab(t)
+			server, home := in.newNode(old).atPublic(1), in.newNode(old).atSite(in.newSite(10), 12)
 			client := in.newVisitor(77)
 			server.startAgent("--init")
 			server.awaitReady()
@@ -102,7 +102,7 @@ func TestIdlePortsSendNothing(t *testing.T) {
 }
 
 // upgradeAgent replaces the machine's agent with the program under test.
-func (m *machine) upgradeAgent() {
+func (m *node) upgradeAgent() {
 	m.t.Helper()
 	if err := m.stopAgent(syscall.SIGTERM); err != nil {
 		m.t.Fatal(err)

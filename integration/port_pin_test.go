@@ -13,7 +13,7 @@ import (
 )
 
 // startService starts a compose project's service, whose container answers at port 7000 with the returned ID.
-func (m *machine) startService(project, service string) (id string) {
+func (m *node) startService(project, service string) (id string) {
 	m.t.Helper()
 	id = unique(project + "-" + service)
 	labels := networked()
@@ -22,7 +22,7 @@ func (m *machine) startService(project, service string) (id string) {
 	return id
 }
 
-func (m *machine) removeService(id string) {
+func (m *node) removeService(id string) {
 	m.t.Helper()
 	if err := m.containerd.Remove("default", id); err != nil {
 		m.t.Fatal(err)
@@ -43,16 +43,16 @@ func (n *node) typePin(message, selector string) {
 
 // pinLab is a server that forwards ports to a machine behind a NAT.
 type pinLab struct {
-	server, home *machine
+	server, home *node
 	client       visitor
 }
 
 // TestPortIsMovedOnlyByPin types the fixes of the findings about pins.
 func TestPortIsMovedOnlyByPin(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, spare := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
-	home := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	server, spare := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atPublic(2)
+	home := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	server.startAgent()
 	server.cli("cluster", "init", "--yes")
 	home.startAgent()
@@ -109,7 +109,7 @@ func (l pinLab) namesakeWaitsForPin() {
 }
 
 // typeCtr runs commands of ctr, which may be joined by &&, on the machine's containerd.
-func (m *machine) typeCtr(line string) {
+func (m *node) typeCtr(line string) {
 	m.t.Helper()
 	for command := range strings.SplitSeq(line, " && ") {
 		args, isCtr := strings.CutPrefix(command, "ctr ")
@@ -161,7 +161,7 @@ func (l pinLab) restoresExactly() {
 }
 
 // replaceHome replaces the machine at home by one with another name, which inherits the port.
-func (l pinLab) replaceHome(spare *machine) {
+func (l pinLab) replaceHome(spare *node) {
 	server, home := l.server, l.home
 	server.refuses(2, "port 2201/tcp of node "+server.name+", service site of project blue", "node", "rm", home.name, "--force")
 	home.powerOff()

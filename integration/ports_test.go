@@ -100,10 +100,10 @@ func TestPublishedBehindFirewalls(t *testing.T) {
 // TestPublishedByNerdctl: -p under both nets, and `stellar run`.
 func TestPublishedByNerdctl(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t, upstreamPlugins)
+	b := startNerdctlNode(t, upstreamPlugins)
 	b.stellar("cni", "install")
 	// The agent reads the ports there, and does not see the folders that containerd has.
-	data := []string{"--data-root", filepath.Join(b.dir, "data")}
+	data := []string{"--data-root", filepath.Join(b.folders, "data")}
 	program := []string{testx.ProbeName, "/bin/probe", "serve", "0.0.0.0:7000"}
 	start := func(name string, flags ...string) {
 		t.Helper()
@@ -124,7 +124,7 @@ func TestPublishedByNerdctl(t *testing.T) {
 		t.Errorf("a port that is taken: %v\n%s", err, out)
 	}
 
-	bin := filepath.Join(b.dir, "bin")
+	bin := filepath.Join(b.folders, "bin")
 	if err := os.Mkdir(bin, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func TestPublishedByNerdctl(t *testing.T) {
 	}
 	run := func(args ...string) (string, error) {
 		t.Helper()
-		flags := []string{"env", "STELLAR_ADDRESS=unix://" + filepath.Join(b.node.dir, "run", "stellar.sock"), "PATH=" + bin + ":/usr/sbin:/usr/bin:/sbin:/bin", binary, "run", "--address", b.containerd.Address, "--cgroup-manager", "cgroupfs", "--pull=never"}
+		flags := []string{"env", "STELLAR_ADDRESS=unix://" + filepath.Join(b.dir, "run", "stellar.sock"), "PATH=" + bin + ":/usr/sbin:/usr/bin:/sbin:/bin", binary, "run", "--address", b.containerd.Address, "--cgroup-manager", "cgroupfs", "--pull=never"}
 		return b.within(slices.Concat(flags, data, args)...)
 	}
 	if out, err := run(append([]string{"-d", "--name", "run", "-p", "8083:7000"}, program...)...); err != nil {

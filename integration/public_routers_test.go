@@ -11,7 +11,7 @@ import (
 
 // publicListHasRoutersOf waits until `stellar port ls --public` is complete, and has every router that the API of the
 // Traefik in one of this machine's containers reports at a public port. Traefik needs the setting api.insecure.
-func (m *dockerBed) publicListHasRoutersOf(container string) {
+func (m *node) publicListHasRoutersOf(container string) {
 	m.t.Helper()
 	m.eventually("the public list has the routers of "+container, func() error {
 		routers, apiErr := traefiktest.Routers(func(path string) (string, error) {

@@ -11,9 +11,9 @@ import (
 // stays, and the rest is ours.
 func TestResolvNerdctl(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t, debianPlugins)
+	b := startNerdctlNode(t, debianPlugins)
 	b.stellar("cni", "install")
-	own := filepath.Join(b.dir, "own")
+	own := filepath.Join(b.folders, "own")
 	if err := os.WriteFile(own, []byte("nameserver 192.0.2.77\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}

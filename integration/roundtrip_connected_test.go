@@ -68,7 +68,7 @@ func connectedRoundTrip(t *testing.T, seed uint64, packages string) {
 }
 
 // mustStellarDocker runs a subcommand of `stellar docker`, which must succeed.
-func (b *dockerBed) mustStellarDocker(subcommand string, args ...string) composeResult {
+func (b *node) mustStellarDocker(subcommand string, args ...string) composeResult {
 	b.t.Helper()
 	r := b.outputAgreeing(b.command("/", binary, append([]string{"docker", subcommand}, args...)...))
 	if r.code != 0 {

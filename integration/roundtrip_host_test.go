@@ -227,7 +227,7 @@ func (l *homelab) networksInUse() (names []string) {
 
 // newHost starts a test machine with the Docker version and the daemon.json that l specifies. The prepare callback can
 // adjust dockerd's setup before dockerd starts. newHost does not start the Stellar agent.
-func (l *homelab) newHost(t *testing.T, prepare func(*dockerd)) *dockerBed {
+func (l *homelab) newHost(t *testing.T, prepare func(*dockerd)) *node {
 	t.Helper()
 	settings, err := json.Marshal(l.settings)
 	if err != nil {
@@ -238,10 +238,11 @@ func (l *homelab) newHost(t *testing.T, prepare func(*dockerd)) *dockerBed {
 	if l.newDocker {
 		packages = newDocker
 	}
-	d := newDockerdOf(t, packages)
-	d.configure(string(settings))
-	prepare(d)
-	b := newInternet(t).newDockerBedOf(d, nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
+	configure := func(d *dockerd) {
+		d.configure(string(settings))
+		prepare(d)
+	}
+	b := newLab(t).newNode(nodeOptions{docker: packages, prepareDocker: configure}).atPublic(1)
 	b.useResolver(hostResolver)
 	return b
 }

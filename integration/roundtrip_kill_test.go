@@ -90,7 +90,7 @@ networks:
 
 // newKilledProject returns killedProject with the given restart policy. Its external network exists only in Stellar, so
 // `stellar compose up` makes it a managed network.
-func (b *dockerBed) newKilledProject(restart string) *composeDir {
+func (b *node) newKilledProject(restart string) *composeDir {
 	b.cli("network", "create", "shared-net", "--subnet-prefix", "24")
 	return b.project("shop", fmt.Sprintf(killedProject, restart))
 }
@@ -134,7 +134,7 @@ func killAtEachStep(t *testing.T, l *homelab) {
 // killWhenHeld runs cmd, and kills the victim as soon as the proxy blocks an API call. The victim is "command", "agent"
 // or "dockerd". A killed daemon is restarted, as under systemd. The result is false if cmd exits before any call is
 // blocked.
-func (b *dockerBed) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan string, release chan<- struct{}) bool {
+func (b *node) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan string, release chan<- struct{}) bool {
 	b.t.Helper()
 	var output strings.Builder
 	cmd.Stdout, cmd.Stderr = &output, &output
@@ -160,7 +160,7 @@ func (b *dockerBed) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan strin
 		defer b.startAgent()
 	case "dockerd":
 		b.daemon.stop(syscall.SIGKILL)
-		defer b.daemon.start(b.node)
+		defer b.daemon.start(b)
 	}
 	// Always kill the command too. Otherwise compose could start containers that the agent has wrongly left stopped.
 	_ = cmd.Process.Kill() // Kill fails harmlessly if the command has already exited.
@@ -171,7 +171,7 @@ func (b *dockerBed) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan strin
 
 // awaitConversion waits until the agent has finished converting networks. It then checks that the test's containers
 // work. Pass true to expect a Stellar-managed network, or false to expect an ordinary Docker network.
-func (b *dockerBed) awaitConversion(managed bool) {
+func (b *node) awaitConversion(managed bool) {
 	b.t.Helper()
 	b.eventually("the conversion is complete", func() error {
 		if _, err := os.Stat(filepath.Join(b.dir, "data", "docker-conversion.json")); err == nil {
@@ -189,7 +189,7 @@ func (b *dockerBed) awaitConversion(managed bool) {
 	})
 }
 
-func (b *dockerBed) isManaged(network string) bool {
+func (b *node) isManaged(network string) bool {
 	b.t.Helper()
 	return b.docker("network", "inspect", "--format", `{{index .Labels "stellar.io/network"}}`, network) != ""
 }

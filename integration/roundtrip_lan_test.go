@@ -55,6 +55,6 @@ func (h *homelabTrip) lanReaches(addresses ...string) string {
 	script := fmt.Sprintf(`for address; do
 		ip route replace $address via 192.0.2.1 dev %s onlink src %s || exit
 		timeout 1 busybox wget -qO /dev/null http://$address/ 2>/dev/null && echo $address &
-	done; wait`, h.machine.port, lanDevice)
+	done; wait`, h.node.port, lanDevice)
 	return strings.TrimSpace(h.outside.Run(h.t, "sh", append([]string{"-c", script, "sh"}, addresses...)...))
 }

@@ -60,7 +60,7 @@ type dockerObject struct {
 	raw json.RawMessage
 }
 
-func (b *dockerBed) inspectAll(kind string, listFlags ...string) (all []dockerObject) {
+func (b *node) inspectAll(kind string, listFlags ...string) (all []dockerObject) {
 	b.t.Helper()
 	ids := strings.Fields(b.docker(append([]string{kind, "ls", "--quiet"}, listFlags...)...))
 	out := []byte(b.docker(append([]string{kind, "inspect"}, ids...)...))
@@ -75,7 +75,7 @@ func (b *dockerBed) inspectAll(kind string, listFlags ...string) (all []dockerOb
 }
 
 // recordSettings records `docker inspect` of all networks and containers.
-func (b *dockerBed) recordSettings() hostRecord {
+func (b *node) recordSettings() hostRecord {
 	b.t.Helper()
 	r := hostRecord{}
 	// A container that has never started may list a network by ID instead of by name. endpointKeys holds the
@@ -114,7 +114,7 @@ done; wait`
 
 // recordBehavior returns a snapshot of each running container's marker files and network interfaces. The snapshot also
 // records which containers reach each other by name and by address, and which published ports answer.
-func (b *dockerBed) recordBehavior() hostRecord {
+func (b *node) recordBehavior() hostRecord {
 	b.t.Helper()
 	r, running := hostRecord{}, b.inspectAll("container", "--filter", "status=running")
 	targets := []string{"sql=sql", "host=192.0.2.1:" + hostPort}

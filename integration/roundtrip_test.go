@@ -43,13 +43,13 @@ func roundTrip(t *testing.T, seed uint64) {
 // from before Stellar was started.
 type homelabTrip struct {
 	*homelab
-	*dockerBed
+	*node
 	settingsBefore, behaviorBefore hostRecord
 }
 
 // newHomelabTrip starts a generated Docker host, without Stellar.
 func newHomelabTrip(t *testing.T, l *homelab) *homelabTrip {
-	h := &homelabTrip{homelab: l, dockerBed: l.newHost(t, func(*dockerd) {})}
+	h := &homelabTrip{homelab: l, node: l.newHost(t, func(*dockerd) {})}
 	h.populate()
 	return h
 }
@@ -121,14 +121,14 @@ func (h *homelabTrip) moveIn() {
 	h.checkClosedToLAN(h.endpointsOf("by-hand")[0]) // This call also checks that `stellar check` has no findings.
 }
 
-func (b *dockerBed) initCluster() {
+func (b *node) initCluster() {
 	b.t.Helper()
 	b.startAgent()
 	b.cli("cluster", "init", "--network", "auto")
 	b.awaitReady()
 }
 
-func (b *dockerBed) awaitHealthChecks() {
+func (b *node) awaitHealthChecks() {
 	b.eventually("each health check has a result", func() error {
 		if names := b.docker("ps", "--filter", "health=starting", "--format", "{{.Names}}"); names != "" {
 			return errors.New(names)
@@ -158,7 +158,7 @@ func (h *homelabTrip) moveOut(allowances ...allowance) {
 }
 
 // revert runs `stellar docker revert`, which must succeed.
-func (b *dockerBed) revert(flags ...string) composeResult {
+func (b *node) revert(flags ...string) composeResult {
 	b.t.Helper()
 	return b.mustStellarDocker("revert", flags...)
 }

@@ -160,8 +160,8 @@ func TestLargeSubnets(t *testing.T) {
 	b.startAgent()
 	b.join(a, a.token())
 	for _, n := range []*node{a, b} {
-		n.says("status", "routed")
-		n.says("ipam ls", "4094")
+		n.cliSays("status", "routed")
+		n.cliSays("ipam ls", "4094")
 	}
 	ea, eb := a.start("a1"), b.start("b1")
 	if ea.Address != "10.0.0.1" || eb.Address != "10.0.16.1" {
@@ -205,15 +205,15 @@ func TestModeChange(t *testing.T) {
 	n.reaches("b", a.Address)
 	n.reaches("a", b.Address)
 	n.reaches("a", "172.16.0.1")
-	n.says("node inspect a", "bridge")
+	n.cliSays("node inspect a", "bridge")
 	for _, id := range []string{"a", "b"} {
 		if err := n.containerd.Remove("default", id); err != nil {
 			t.Fatal(err)
 		}
 	}
 	n.awaitStatus("mode OK", "routed")
-	n.says("node inspect a", "routed")
-	n.says("ipam ls", "1022")
+	n.cliSays("node inspect a", "routed")
+	n.cliSays("ipam ls", "1022")
 	if out, err := n.host.Output("ip", "link", "show", "stellar0"); err == nil {
 		t.Errorf("the bridge is still there: %s", out)
 	}

@@ -47,7 +47,7 @@ func TestRouted(t *testing.T) {
 	n.reaches("a", "192.0.2.1")
 	n.reaches("a", "192.0.2.254")
 	n.host.Run(t, "ping", "-c", "1", "-w", pingWait, a.Address)
-	n.says("status", "mode")
+	n.cliSays("status", "mode")
 	for command, want := range map[string]string{
 		"node ls -o wide": "MODE", "node inspect a": "Mode:       routed", "endpoint inspect a": routedGateway, "ipam ls": "1020",
 		"trace a b": a.HostIfname, "route ls": "unreachable",
@@ -79,8 +79,8 @@ func TestRouted(t *testing.T) {
 	n.checked()
 }
 
-// says fails the test unless a command succeeds and its output has the word.
-func (n *node) says(command, word string) {
+// cliSays fails the test unless a command succeeds and its output has the word.
+func (n *node) cliSays(command, word string) {
 	n.t.Helper()
 	if out, err := n.run(strings.Fields(command)...); err != nil || !strings.Contains(out, word) {
 		n.t.Errorf("%s lacks %q: %v\n%s", command, word, err, out)

@@ -165,7 +165,7 @@ func TestRunStoppedOwner(t *testing.T) {
 // TestStartOfRejected: a rejected container that an earlier command has created is stopped, not removed.
 func TestStartOfRejected(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	b := startNode(t, nodeOptions{nerdctl: true})
 	d := b.project("shop", composeServer+"services: {web: {<<: *server, restart: always}}\n")
 	d.compose("up", "-d")
 	id := b.endpointsOf("shop-web-1")[0].Container
@@ -191,7 +191,7 @@ func TestRunUnseen(t *testing.T) {
 	}
 	for _, mode := range []string{"-d", "--rm=false"} {
 		// Only what is written before the command exits counts.
-		untilExit := []string{"sh", "-c", `"$@" >"$0" 2>&1; code=$?; cat "$0"; exit $code`, filepath.Join(b.dir, "output")}
+		untilExit := []string{"sh", "-c", `"$@" >"$0" 2>&1; code=$?; cat "$0"; exit $code`, filepath.Join(b.folders, "output")}
 		out, err := b.within(append(untilExit, b.line(mode, "--namespace", "k8s.io", testx.BusyboxName, "sleep", "infinity")...)...)
 		if err == nil || !strings.Contains(out, "the agent does not see the container") {
 			t.Errorf("%s: %v\n%s", mode, err, out)

@@ -14,14 +14,14 @@ import (
 )
 
 // runBed is a node on which a user types `stellar run`.
-type runBed struct{ *nerdctlBed }
+type runBed struct{ *node }
 
 // runServer is a container's image and command. It answers at port 7000.
 var runServer = []string{testx.ProbeName, "/bin/probe", "serve", "0.0.0.0:7000"}
 
 func newRunBed(t *testing.T) runBed {
 	t.Helper()
-	b := runBed{newNerdctlBed(t, upstreamPlugins)}
+	b := runBed{startNerdctlNode(t, upstreamPlugins)}
 	if err := os.Mkdir(b.tmp(), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -33,10 +33,10 @@ func newRunBed(t *testing.T) runBed {
 	return b
 }
 
-func (b runBed) tmp() string { return filepath.Join(b.dir, "tmp") }
+func (b runBed) tmp() string { return filepath.Join(b.folders, "tmp") }
 
 // dataRoot is where the agent, which does not have containerd's folders, sees nerdctl's state.
-func (b runBed) dataRoot() string { return "--data-root=" + filepath.Join(b.dir, "data") }
+func (b runBed) dataRoot() string { return "--data-root=" + filepath.Join(b.folders, "data") }
 
 // lines runs nerdctl and returns its output without its warnings.
 func (b runBed) lines(args ...string) []string {

@@ -15,14 +15,14 @@ import (
 // and without a leader. Another container gets another one.
 func TestSameAddress(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server := in.newMachine(nodeOptions{}).atPublic(1)
-	home := in.newMachine(withCompose(t, nodeOptions{})).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{}).atPublic(1)
+	home := in.newNode(nodeOptions{nerdctl: true}).atSite(in.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
-	b := newComposeBed(home.node)
+	b := home
 	run := func(name string) {
 		b.nerd("run", "-d", "--pull=never", "--name", name, "--net", "none", "-l", "stellar.io/network=true", testx.BusyboxName, "sleep", "infinity")
 	}

@@ -1,5 +1,3 @@
-//go:build faults || release
-
 package integration
 
 import (
@@ -26,7 +24,7 @@ type scenarioCluster struct {
 	world *scenario.World
 	build string // the agents' program; "": this version
 
-	internet     *internet
+	internet     *lab
 	hosts        int // addresses given out
 	sites        []*scenarioSite
 	nodes        []*scenarioNode
@@ -42,11 +40,9 @@ type scenarioCluster struct {
 }
 
 type scenarioNode struct {
-	*machine
+	*node
 	hostNumber   int          // on its switch
 	neighbor     *testx.NetNS // on its second link, if it has one
-	nerdctl      *nerdctlBed  // if it has that client
-	docker       *dockerd     // likewise
 	guest        netnsRef     // on the default bridge of its Docker, if that has one
 	guestAddress netip.Addr
 	firewalls    *firewalls  // once it has run ufw or iptables
@@ -79,12 +75,12 @@ func (c *scenarioCluster) install(node, hostNumber int) {
 		o.config = fmt.Sprintf("[routes]\nrouter = %q", c.switchOf(c.world, node).prefix+".1")
 	}
 	if n.Nerdctl {
-		m.nerdctl = &nerdctlBed{nerdctl: testx.Nerdctl(c.t)}
 		o.version, o.through = testx.VersionForNerdctl(), holdOwnFolders(c.t)
 	}
+	var daemon *dockerd
 	if n.Docker {
-		m.docker = newDockerd(c.t)
-		o.through, o.config = holdOwnFolders(c.t), m.docker.agentConfig()+"\n"+o.config
+		daemon = newDockerd(c.t)
+		o.through, o.config = holdOwnFolders(c.t), daemon.agentConfig()+"\n"+o.config
 	}
 	if n.FastPath {
 		o.config = fastPathConfig + o.config
@@ -92,39 +88,42 @@ func (c *scenarioCluster) install(node, hostNumber int) {
 	if n.SecondLink {
 		m.neighbor = testx.NewNetNS(c.t)
 	}
-	m.machine = c.internet.newMachine(o)
+	m.node = c.internet.newNode(o)
 	m.ownDisk()
 	m.name, m.resolvConf = n.Name, writeConfig(c.t, "nameserver "+routerAddress)
 	if n.Nerdctl {
-		m.nerdctl.node = m.node
+		m.nerdctl = testx.Nerdctl(c.t)
+	}
+	if n.Docker {
+		m.useDocker(daemon)
 	}
 	if n.Docker && !c.world.Bridges {
-		m.docker.start(m.node, "--bridge=none", "--iptables=false", "--ip6tables=false", "--ip-forward=false", "--live-restore")
-		m.docker.load(testx.MustProbe(c.t))
+		m.daemon.start(m.node, "--bridge=none", "--iptables=false", "--ip6tables=false", "--ip-forward=false", "--live-restore")
+		m.daemon.load(testx.MustProbe(c.t))
 	}
 	c.nodes[node] = m
 	c.configureHost(c.world, node)
 	if c.world.HasBridges(node) {
-		m.useResolver(c.t)
-		m.docker.load(testx.MustProbe(c.t))
+		m.useResolver(routerAddress)
+		m.daemon.load(testx.MustProbe(c.t))
 	}
 	m.startAgent()
 }
 
 // do runs the node's nerdctl or Docker.
 func (m *scenarioNode) do(args ...string) (string, error) {
-	if m.docker != nil {
-		return m.docker.do(args...)
+	if m.daemon != nil {
+		return m.daemon.do(args...)
 	}
-	return m.nerdctl.do(args...)
+	return m.node.do(args...)
 }
 
 // pid returns the process of a container of nerdctl or Docker, 0 if it does not run.
 func (m *scenarioNode) pid(name string) int {
-	if m.docker == nil {
-		return m.nerdctl.pid(name)
+	if m.daemon == nil {
+		return m.nerdctlPID(name)
 	}
-	out, _ := m.docker.do("inspect", "-f", "{{.State.Pid}}", name) // empty after an error
+	out, _ := m.daemon.do("inspect", "-f", "{{.State.Pid}}", name) // empty after an error
 	pid, _ := strconv.Atoi(out)
 	return pid
 }

@@ -1,5 +1,3 @@
-//go:build faults || release
-
 package integration
 
 import (
@@ -52,7 +50,7 @@ func (c *scenarioCluster) startContainers(node int, except ...int) {
 			if network != "default" {
 				args = append(args, "--network", network)
 			}
-			c.nodes[node].nerdctl.stellar(args...)
+			c.nodes[node].stellar(args...)
 			installed = append(installed, network)
 		}
 		c.startContainer(i)
@@ -170,7 +168,8 @@ type composeNetwork struct {
 func (c *scenarioCluster) project(node int) *composeDir {
 	m := c.nodes[node]
 	if m.project == nil {
-		m.project = newComposeBed(m.node).project(scenario.ProjectName, c.composeFile())
+		m.useNerdctl()
+		m.project = m.node.project(scenario.ProjectName, c.composeFile())
 	}
 	return m.project
 }

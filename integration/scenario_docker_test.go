@@ -1,5 +1,3 @@
-//go:build faults || release
-
 package integration
 
 import (
@@ -8,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"testing"
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/scenario"
@@ -17,16 +14,10 @@ import (
 // guestName is the container on Docker's default bridge.
 const guestName = "guest"
 
-// useResolver gives the node's Docker the hosts' resolver.
-func (m *scenarioNode) useResolver(t *testing.T) {
-	t.Helper()
-	(&dockerBed{composeBed: newComposeBedFor(m.node, m.docker.client())}).useResolver(routerAddress)
-}
-
 // stopDocker leaves the containers running.
 func (m *scenarioNode) stopDocker() {
-	if m.docker.cmd != nil {
-		m.docker.stop(syscall.SIGTERM)
+	if m.daemon.cmd != nil {
+		m.daemon.stop(syscall.SIGTERM)
 	}
 }
 
@@ -34,10 +25,10 @@ func (m *scenarioNode) stopDocker() {
 func (c *scenarioCluster) startGuest(node int) {
 	if c.world.HasBridges(node) {
 		m := c.nodes[node]
-		m.docker.docker("rm", "--force", guestName)
+		m.daemon.docker("rm", "--force", guestName)
 		publish := fmt.Sprintf("--publish=0.0.0.0:%d:%d", scenario.GuestPort, scenario.FirstPort)
 		run := []string{"run", "-d", "--log-driver", "none", "--name", guestName, publish, publish + "/udp", testx.ProbeName, "/bin/probe"}
-		m.docker.docker(append(run, respondArgs(c.world.DescribeSource(scenario.Source{Kind: scenario.FromGuest, Index: node}))...)...)
+		m.daemon.docker(append(run, respondArgs(c.world.DescribeSource(scenario.Source{Kind: scenario.FromGuest, Index: node}))...)...)
 		m.guest = c.netnsAt(fmt.Sprintf("/proc/%d/ns/net", m.pid(guestName)))
 		addresses, err := m.guest.addresses(netip.Addr.Is4)
 		c.must(err)
@@ -56,13 +47,13 @@ func (c *scenarioCluster) createNetworks(node int) (names []string) {
 	if !w.HasBridges(node) {
 		return nil
 	}
-	existing := strings.Fields(m.docker.docker("network", "ls", "--format", "{{.Name}}")) // The node may have been a member before.
+	existing := strings.Fields(m.daemon.docker("network", "ls", "--format", "{{.Name}}")) // The node may have been a member before.
 	for i, n := range w.Networks {
 		if n.Docker != scenario.Connected {
 			continue
 		}
 		if !slices.Contains(existing, n.Name) {
-			m.docker.docker("network", "create", fmt.Sprint("--internal=", n.Internal), "--subnet", connectedSubnet(i).String(), n.Name)
+			m.daemon.docker("network", "create", fmt.Sprint("--internal=", n.Internal), "--subnet", connectedSubnet(i).String(), n.Name)
 		}
 		names = append(names, n.Name)
 	}
@@ -73,9 +64,7 @@ func (c *scenarioCluster) createNetworks(node int) (names []string) {
 func (c *scenarioCluster) connectNetworks(node int) {
 	m := c.nodes[node]
 	for _, name := range c.createNetworks(node) {
-		bed := &dockerBed{composeBed: newComposeBedFor(m.node, m.docker.client()), daemon: m.docker}
-		bed.env = append(bed.env, m.docker.env()...)
-		bed.mustStellarDocker("connect", name, "--yes")
+		m.mustStellarDocker("connect", name, "--yes")
 	}
 }
 
@@ -90,7 +79,7 @@ func (c *scenarioCluster) findOnBridges(w *scenario.World, i int) {
 			return err
 		}
 		leases, own := map[int]netip.Addr{}, map[int]netip.Addr{}
-		endpoints := (&composeBed{node: m.node}).endpointsOf(container.Name)
+		endpoints := m.endpointsOf(container.Name)
 		for _, e := range endpoints {
 			at := slices.Index(names, e.Network)
 			if at < 0 || !e.Up() {

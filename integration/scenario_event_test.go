@@ -1,5 +1,3 @@
-//go:build faults || release
-
 package integration
 
 import (
@@ -47,7 +45,7 @@ func (c *scenarioCluster) cause(e scenario.Event, next *scenario.World) {
 		verb, _, _ := strings.Cut(string(e.Kind), " ")
 		name, network := next.Containers[e.Container].Name, next.Networks[e.Network].Name
 		if next.Containers[e.Container].Client == scenario.DockerBridge {
-			m.docker.docker("network", map[string]string{"attach": "connect", "detach": "disconnect"}[verb], network, name)
+			m.daemon.docker("network", map[string]string{"attach": "connect", "detach": "disconnect"}[verb], network, name)
 		} else {
 			m.cli("endpoint", verb, name, "--network", network, "--yes", "--timeout", wait.Timeout.String())
 		}

@@ -1,5 +1,3 @@
-//go:build faults || release
-
 package integration
 
 import (

@@ -1,5 +1,3 @@
-//go:build faults || release
-
 package integration
 
 import (
@@ -49,7 +47,7 @@ const dropBouncedReplies = `table ip bounced { chain f { type filter hook forwar
 
 // startInternet starts the servers on the internet's router. Table 7 has the stranger's routes.
 func (c *scenarioCluster) startInternet() {
-	c.internet = newInternet(c.t)
+	c.internet = newLab(c.t)
 	router := c.internet.lan.Outside
 	router.Run(c.t, "sh", "-ec", "ip rule add iif lo lookup 7; ip -6 rule add iif lo lookup 7")
 	router.Run(c.t, "nft", fmt.Sprintf(plainTextTable, "inet"))
@@ -165,7 +163,7 @@ func (c *scenarioCluster) loadFirewall(node int) {
 		if n.MovesDocker0 {
 			flags = append(flags, "--bip=10.98.0.1/24")
 		}
-		defer m.docker.start(m.node, flags...)
+		defer m.daemon.start(m.node, flags...)
 	}
 	if n.Shaper {
 		defer m.host.Run(c.t, "nft", dropInvalidTable)

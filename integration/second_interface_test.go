@@ -24,7 +24,7 @@ func newSharedNetwork(t *testing.T) sharedNetwork {
 }
 
 // plug gives the machine the interface eth1 with the address 192.168.56.host.
-func (s sharedNetwork) plug(m *machine, host int) *machine {
+func (s sharedNetwork) plug(m *node, host int) *node {
 	m.t.Helper()
 	s.Run(m.t, "sh", "-ec", fmt.Sprintf("ip link add p%[1]d type veth peer name eth1 netns %[2]s; ip link set p%[1]d master shared up", host, m.host.Name))
 	m.host.Run(m.t, "sh", "-ec", fmt.Sprintf("ip address add 192.168.56.%d/24 dev eth1; ip link set eth1 up", host))
@@ -32,12 +32,12 @@ func (s sharedNetwork) plug(m *machine, host int) *machine {
 }
 
 // vagrantMachine has the address 192.168.1.15 behind a NAT of its own, as all others have, and a second interface.
-func (s sharedNetwork) vagrantMachine(in *internet, host int, o nodeOptions) *machine {
-	return s.plug(in.newMachine(o).atSite(in.newSite(host), 15), host)
+func (s sharedNetwork) vagrantMachine(in *lab, host int, o nodeOptions) *node {
+	return s.plug(in.newNode(o).atSite(in.newSite(host), 15), host)
 }
 
 // listsAddresses waits until `node ls` shows these addresses, in the order of the nodes' names.
-func (m *machine) listsAddresses(want string) {
+func (m *node) listsAddresses(want string) {
 	m.t.Helper()
 	m.eventually(m.name+" lists the addresses "+want, func() error {
 		out, err := m.run("node", "ls", "-o", "json")
@@ -61,7 +61,7 @@ func (m *machine) listsAddresses(want string) {
 }
 
 // listensAt waits until a TCP port is open at exactly these addresses, which are sorted.
-func (m *machine) listensAt(port, want string) {
+func (m *node) listensAt(port, want string) {
 	m.t.Helper()
 	m.eventually(m.name+" listens at "+want, func() error {
 		var got []string
@@ -83,7 +83,7 @@ func dials(ns *testx.NetNS, addr string) bool {
 }
 
 // refusesContainer fails the test if the container reaches the node-to-node port at one of the addresses.
-func (m *machine) refusesContainer(id string, addrs ...string) {
+func (m *node) refusesContainer(id string, addrs ...string) {
 	m.t.Helper()
 	for _, addr := range addrs {
 		if _, err := m.exec(id, "nc", "-w", "2", addr, "9640", "-e", "true"); err == nil {
@@ -95,7 +95,7 @@ func (m *machine) refusesContainer(id string, addrs ...string) {
 // TestJoinBySecondInterface: machines whose default routes all have the same address form a cluster without a setting.
 func TestJoinBySecondInterface(t *testing.T) {
 	t.Parallel()
-	in, shared := newInternet(t), newSharedNetwork(t)
+	in, shared := newLab(t), newSharedNetwork(t)
 	a, b := shared.vagrantMachine(in, 11, nodeOptions{}), shared.vagrantMachine(in, 12, nodeOptions{})
 	c := shared.vagrantMachine(in, 13, nodeOptions{})
 	dockers := testx.NewNetNS(t)
@@ -120,7 +120,7 @@ func TestJoinBySecondInterface(t *testing.T) {
 	c.startAgent("--metrics-listen", "eth1")
 	c.joinAt(a, "192.168.56.11")
 	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.13")
-	awaitVoters(t, []*node{a.node, b.node, c.node})
+	awaitVoters(t, []*node{a, b, c})
 	a.listensAt("9640", "192.168.56.11")
 	a.refusesContainer("web", "192.168.56.11", "192.168.56.12")
 	b.serve("db")
@@ -145,16 +145,16 @@ func TestJoinBySecondInterface(t *testing.T) {
 	c.host.Run(t, "ip", "address", "add", "192.168.56.13/24", "dev", "eth1")
 	c.listensAt("9640", "192.168.56.13")
 	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.13")
-	awaitVoters(t, []*node{a.node, b.node, c.node})
+	awaitVoters(t, []*node{a, b, c})
 	a.eventually("check finds nothing", func() error { return clean(a.checkReport("--all-nodes")) })
 }
 
 // TestFirstNodeKeepsPublicAddress: two servers share a provider's private network, and a home joins from outside.
 func TestFirstNodeKeepsPublicAddress(t *testing.T) {
 	t.Parallel()
-	in, shared := newInternet(t), newSharedNetwork(t)
-	a, b := shared.plug(in.newMachine(nodeOptions{}).atPublic(10), 11), shared.plug(in.newMachine(nodeOptions{}).atPublic(20), 12)
-	home := in.newMachine(nodeOptions{}).atSite(in.newSite(30), 2)
+	in, shared := newLab(t), newSharedNetwork(t)
+	a, b := shared.plug(in.newNode(nodeOptions{}).atPublic(10), 11), shared.plug(in.newNode(nodeOptions{}).atPublic(20), 12)
+	home := in.newNode(nodeOptions{}).atSite(in.newSite(30), 2)
 	a.startAgent("--init")
 	a.awaitReady()
 	b.startAgent()
@@ -179,7 +179,7 @@ func TestFirstNodeKeepsPublicAddress(t *testing.T) {
 // TestListedBySecondInterface: the two files give a control node and a worker node their addresses in the shared network.
 func TestListedBySecondInterface(t *testing.T) {
 	t.Parallel()
-	in, shared := newInternet(t), newSharedNetwork(t)
+	in, shared := newLab(t), newSharedNetwork(t)
 	files := nodeOptions{config: fmt.Sprintf("[cluster]\njoin = ['192.168.56.11']\nfounder = '192.168.56.11'\nsecret-file = %q", writeConfig(t, strings.Repeat("5e", 32)))}
 	a, b := shared.vagrantMachine(in, 11, files), shared.vagrantMachine(in, 12, files)
 	a.startAgent()

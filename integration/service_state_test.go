@@ -30,9 +30,9 @@ func TestServiceStates(t *testing.T) {
 }
 
 func liveServiceStates(t *testing.T, dockerAtHome bool) {
-	in := newInternet(t)
-	cloud := newSplitMachine(t, in, !dockerAtHome, func(m *machine) *machine { return m.atPublic(1) })
-	home := newSplitMachine(t, in, dockerAtHome, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	in := newLab(t)
+	cloud := newSplitMachine(t, in, !dockerAtHome, func(m *node) *node { return m.atPublic(1) })
+	home := newSplitMachine(t, in, dockerAtHome, func(m *node) *node { return m.atSite(in.newSite(10), 12) })
 	cloud.startAgent()
 	cloud.cli("cluster", "init", "--network", "auto")
 	cloud.awaitReady()

@@ -11,8 +11,8 @@ import (
 // lost. When it moves behind a NAT, Raft and its containers still reach it.
 func TestLostDialBack(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, second := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
+	in := newLab(t)
+	server, second := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atPublic(2)
 	server.startAgent("--init")
 	server.awaitReady()
 	in.lan.Outside.Run(t, "nft", `table ip loss { chain f { type filter hook forward priority 0;

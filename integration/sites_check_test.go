@@ -99,14 +99,14 @@ func TestCheckEvents(t *testing.T) {
 			t.Errorf("advice that does harm, or an address of another home:\n%s", text)
 		}
 	}
-	traces := func(m *machine, from, to *machine, want string) {
+	traces := func(m *node, from, to *node, want string) {
 		t.Helper()
 		if out, _ := m.run("trace", h.address[from], h.address[to], "-o", "json"); !strings.Contains(out, `"`+want+`"`) || want != "udp-filtered" && strings.Contains(out, "udp-filtered") {
 			t.Errorf("the trace does not name %s alone:\n%s", want, out)
 		}
 	}
 	healthy := func() {
-		for _, m := range []*machine{h.d, h.b, h.server} {
+		for _, m := range []*node{h.d, h.b, h.server} {
 			m.awaitFindings("")
 		}
 	}
@@ -165,8 +165,8 @@ func TestCheckEvents(t *testing.T) {
 // TestCheckNamesOwnFirewall bans a home on a server that has just booted, and so has never seen the home's address.
 func TestCheckNamesOwnFirewall(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(20), 14)
+	in := newLab(t)
+	server, home := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atSite(in.newSite(20), 14)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()

@@ -21,7 +21,7 @@ func (n *node) lists(address string) {
 }
 
 // asks waits until a control call from n lists an endpoint of other.
-func (n *node) asks(other *machine) {
+func (n *node) asks(other *node) {
 	n.t.Helper()
 	n.eventually(n.name+" asks "+other.name, func() error {
 		out, err := n.run("endpoint", "ls", "--all-nodes", "-o", "json")
@@ -37,12 +37,12 @@ func (n *node) asks(other *machine) {
 // hairpin. Machines join from outside and from its private network. There, a member outlives a clone at its own address.
 func TestFirstNodeBehindNAT(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
+	in := newLab(t)
 	cloud := in.newSite(1)
 	cloud.forwardTo(11)
-	server := in.newMachine(nodeOptions{}).atSite(cloud, 11)
-	home := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
-	neighbour := in.newMachine(nodeOptions{}).atSite(cloud, 13)
+	server := in.newNode(nodeOptions{}).atSite(cloud, 11)
+	home := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
+	neighbour := in.newNode(nodeOptions{}).atSite(cloud, 13)
 	server.startAgent("--init")
 	server.awaitReady()
 	target := server.serve("web").Address
@@ -60,15 +60,15 @@ func TestFirstNodeBehindNAT(t *testing.T) {
 
 	neighbour.startAgent()
 	neighbour.joinAt(server, "192.168.1.11")
-	neighbour.takes("direct", server.node)
+	neighbour.takes("direct", server)
 	inside := neighbour.serve("web").Address
 	home.asks(neighbour)
 
 	// Only its own LAN can dial the neighbour, so the home reaches it through the first node.
-	home.takes("relay", neighbour.node)
+	home.takes("relay", neighbour)
 	home.awaitPacket("web", inside)
 	neighbour.awaitPacket("web", home.await("web", "attached").Address)
-	neighbour.takes("direct", server.node)
+	neighbour.takes("direct", server)
 	neighbour.awaitPacket("web", target)
 
 	neighbour.outlivesClone(cloud, 13, server, "192.168.1.11")

@@ -10,22 +10,22 @@ import (
 // TestSitesEncryptOneHome: with encrypt=always, two machines on one switch do not need the server.
 func TestSitesEncryptOneHome(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
+	in := newLab(t)
 	home := in.newSite(10)
-	server := in.newMachine(nodeOptions{}).atPublic(1)
-	b, c := in.newMachine(nodeOptions{}).atSite(home, 12), in.newMachine(nodeOptions{mode: "routed"}).atSite(home, 13)
+	server := in.newNode(nodeOptions{}).atPublic(1)
+	b, c := in.newNode(nodeOptions{}).atSite(home, 12), in.newNode(nodeOptions{mode: "routed"}).atSite(home, 13)
 	server.startAgent("--init")
 	server.awaitReady()
-	for _, m := range []*machine{b, c} {
+	for _, m := range []*node{b, c} {
 		m.startAgent()
 		m.joinAt(server, "192.0.2.1")
 	}
 	b.serve("web")
 	target := c.serve("web").Address
-	b.takes("direct", c.node)
+	b.takes("direct", c)
 	server.cli("cluster", "set", "encrypt=always")
-	b.takes("tunnel", c.node)
-	c.takes("tunnel", b.node)
+	b.takes("tunnel", c)
+	c.takes("tunnel", b)
 	if relay := server.relay(); relay == server.name {
 		t.Error("the cluster has chosen a relay")
 	}

@@ -16,11 +16,11 @@ import (
 // router's ports port1 (the server), port2 and port3 (the homes).
 func TestPathMTU(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server := in.newMachine(nodeOptions{}).atPublic(1)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{}).atPublic(1)
 	first, second := in.newSite(10), in.newSite(20)
-	b, c := in.newMachine(nodeOptions{mode: "routed"}).atSite(first, 12), in.newMachine(nodeOptions{}).atSite(second, 13)
-	machines := []*machine{server, b, c}
+	b, c := in.newNode(nodeOptions{mode: "routed"}).atSite(first, 12), in.newNode(nodeOptions{}).atSite(second, 13)
+	machines := []*node{server, b, c}
 	// narrow has the line of one public address drop UDP packets of more than size bytes.
 	narrow := func(host, size int) {
 		in.lan.Outside.Run(t, "nft", fmt.Sprintf(`add table ip line; delete table ip line; table ip line { chain f { type filter hook forward priority 0;
@@ -35,7 +35,7 @@ func TestPathMTU(t *testing.T) {
 	server.startAgent("--init")
 	server.awaitReady()
 	server.cli("network", "create", "staging")
-	address := map[*machine]string{}
+	address := map[*node]string{}
 	for _, m := range machines {
 		if m != server {
 			m.startAgent()
@@ -46,14 +46,14 @@ func TestPathMTU(t *testing.T) {
 			t.Fatalf("%v\n%s", err, out)
 		}
 	}
-	routeHas := func(from, to *machine, mtu int) error {
+	routeHas := func(from, to *node, mtu int) error {
 		if out, _ := from.host.Output("ip", "route", "get", address[to]); !strings.Contains(out, fmt.Sprint("mtu ", mtu)) {
 			return fmt.Errorf("%s to %s: %q, want mtu %d", from.name, to.name, out, mtu)
 		}
 		return nil
 	}
 	// adapts waits until the paths of one machine have mtu, and the others that of the tunnel.
-	adapts := func(small *machine, mtu int, timer time.Duration) {
+	adapts := func(small *node, mtu int, timer time.Duration) {
 		t.Helper()
 		for _, from := range machines {
 			for _, to := range machines {
@@ -75,7 +75,7 @@ func TestPathMTU(t *testing.T) {
 		}
 	}
 	adapts(c, 1424, 0)
-	b.takes("relay", c.node)
+	b.takes("relay", c)
 
 	// While nothing can be probed, a new agent has the sizes of the last one.
 	narrow(20, 0)

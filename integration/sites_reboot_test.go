@@ -11,8 +11,8 @@ import (
 // itself would not renew it before the test's timeout.
 func TestSitesServerReboots(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server, home := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	server, home := in.newNode(nodeOptions{}).atPublic(1), in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitSlowly()
 	home.startAgent()

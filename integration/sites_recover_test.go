@@ -11,9 +11,9 @@ import (
 // TestSwitchBeginsToDrop: a hypervisor's address filter is switched on under a working direct path.
 func TestSwitchBeginsToDrop(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
+	in := newLab(t)
 	site := in.newSite(10)
-	a, b := in.newMachine(nodeOptions{}).atSite(site, 11), in.newMachine(nodeOptions{}).atSite(site, 12)
+	a, b := in.newNode(nodeOptions{}).atSite(site, 11), in.newNode(nodeOptions{}).atSite(site, 12)
 	a.startAgent("--init")
 	a.awaitReady()
 	b.startAgent()
@@ -30,11 +30,11 @@ func TestSwitchBeginsToDrop(t *testing.T) {
 // TestAdvertisedAddressReturns: the server's VPN is down for so long that the agent listens at another address.
 func TestAdvertisedAddressReturns(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	a, b := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 2), in.newMachine(nodeOptions{}).atSite(in.newSite(20), 3)
+	in := newLab(t)
+	a, b := in.newNode(nodeOptions{}).atSite(in.newSite(10), 2), in.newNode(nodeOptions{}).atSite(in.newSite(20), 3)
 	connect := func() {
 		a.host.Run(t, "ip", "link", "add", "vpn0", "type", "veth", "peer", "name", "vpn0", "netns", b.host.Name)
-		for i, m := range []*machine{a, b} {
+		for i, m := range []*node{a, b} {
 			m.host.Run(t, "sh", "-ec", fmt.Sprintf("ip address add 100.64.0.%d/24 dev vpn0; ip link set vpn0 up", i+1))
 		}
 	}

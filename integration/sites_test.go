@@ -24,7 +24,7 @@ func newSiteNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 	t.Helper()
 	name := fmt.Sprintf("wg%d-%d", os.Getpid(), tunnels.Add(1))
 	lan.Hosts[host].WireGuard(t, name)
-	o.flags = append(o.flags, "--config", writeConfig(t, fmt.Sprintf("%s\n[tunnel]\ninterface = %q", o.config, name)))
+	o.config += fmt.Sprintf("\n[tunnel]\ninterface = %q", name)
 	return newNode(t, lan, host, o)
 }
 

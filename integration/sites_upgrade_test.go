@@ -18,16 +18,16 @@ func TestSitesRollingUpgrade(t *testing.T) {
 	need.Root(t)
 	need.Programs(t, "go")
 	h := startHomes(t, lastRelease.build(t))
-	paths := map[*machine]map[string]string{}
+	paths := map[*node]map[string]string{}
 	lost := map[string]func() (int, int){}
 	for _, m := range h.machines() {
 		paths[m] = m.paths()
 	}
-	for _, pair := range [][2]*machine{{h.server, h.b}, {h.b, h.c}, {h.c, h.d}, {h.d, h.server}} {
+	for _, pair := range [][2]*node{{h.server, h.b}, {h.b, h.c}, {h.c, h.d}, {h.d, h.server}} {
 		lost[pair[0].name+" to "+pair[1].name] = pair[0].pinging("web", h.address[pair[1]])
 	}
 	// The server is in the middle, so both a new node and an old one follow a server of the other version.
-	for _, upgraded := range []*machine{h.b, h.server, h.d, h.c} {
+	for _, upgraded := range []*node{h.b, h.server, h.d, h.c} {
 		if err := upgraded.stopAgent(syscall.SIGTERM); err != nil {
 			t.Errorf("%s: %v", upgraded.name, err)
 		}

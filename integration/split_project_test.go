@@ -31,19 +31,22 @@ services:
 // splitMachine is a machine with either engine, in the folder of the project.
 type splitMachine struct {
 	*composeDir
-	machine *machine
+	machine *node
 	reboot  func()
 }
 
-func newSplitMachine(t *testing.T, in *internet, docker bool, place func(*machine) *machine) *splitMachine {
+func newSplitMachine(t *testing.T, in *lab, docker bool, place func(*node) *node) *splitMachine {
 	o := nodeOptions{images: []testx.Image{imageWith(t, "docker.io/library/redis:latest", "redis-server", "redis-cli")}}
+	o.nerdctl = !docker
 	if docker {
-		b := in.newDockerBed(o, place)
-		return &splitMachine{b.project("shop", splitFile), b.machine, func() { b.powerOff(); b.powerOn(true) }}
+		o.docker = debianDocker
 	}
-	m := place(in.newMachine(withCompose(t, o)))
-	b := newComposeBed(m.node)
-	return &splitMachine{b.project("shop", splitFile), m, func() { b.powerOff(m); b.powerOn(m) }}
+	m := place(in.newNode(o))
+	reboot := func() {
+		m.powerOff()
+		m.powerOnWithDocker(docker)
+	}
+	return &splitMachine{m.project("shop", splitFile), m, reboot}
 }
 
 // says runs `stellar compose`, and expects an exit code and a text among its messages.
@@ -99,9 +102,9 @@ func TestSplitProject(t *testing.T) {
 }
 
 func liveSplitProject(t *testing.T, dockerAtHome bool) {
-	in := newInternet(t)
-	cloud := newSplitMachine(t, in, !dockerAtHome, func(m *machine) *machine { return m.atPublic(1) })
-	home := newSplitMachine(t, in, dockerAtHome, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	in := newLab(t)
+	cloud := newSplitMachine(t, in, !dockerAtHome, func(m *node) *node { return m.atPublic(1) })
+	home := newSplitMachine(t, in, dockerAtHome, func(m *node) *node { return m.atSite(in.newSite(10), 12) })
 	cloud.startAgent()
 	cloud.cli("cluster", "init", "--network", "auto")
 	cloud.awaitReady()

@@ -21,7 +21,7 @@ func (p *splitProject) movePublishedService() {
 		p.t.Errorf("after the refusal, the server has the containers\n%s", names)
 	}
 	cloud.compose("up", "-d", "admin")
-	cloud.serves(p.cloud.machine.internet.lan.Outside, "192.0.2.1:8081", "admin")
+	cloud.serves(p.cloud.machine.lab.lan.Outside, "192.0.2.1:8081", "admin")
 	wantOutput(p.t, cloud.unattended("stellar compose down; stellar compose up -d"), 0)
 
 	cloud.write("compose.yaml", file("8082:80"))

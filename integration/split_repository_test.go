@@ -38,7 +38,7 @@ type splitRepository struct {
 	t            *testing.T
 	origin       string
 	server, home *composeDir
-	homeBed      *dockerBed
+	homeBed      *node
 	byProfiles   bool
 
 	// The next commit's compose file is generated from these fields:
@@ -69,14 +69,14 @@ func TestSplitRepository(t *testing.T) {
 
 func newSplitRepository(t *testing.T, byProfiles bool) *splitRepository {
 	need.Programs(t, "git")
-	in, o := newInternet(t), nodeOptions{images: []testx.Image{debianPrograms(t)}}
-	server := in.newDockerBed(o, func(m *machine) *machine { return m.atPublic(1) })
-	home := in.newDockerBed(o, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	in, o := newLab(t), nodeOptions{docker: debianDocker, images: []testx.Image{debianPrograms(t)}}
+	server := in.newNode(o).atPublic(1)
+	home := in.newNode(o).atSite(in.newSite(10), 12)
 	server.startAgent()
 	server.cli("cluster", "init", "--network", "auto")
 	server.awaitReady()
 	home.startAgent()
-	home.machine.joinAt(server.machine, "192.0.2.1")
+	home.joinAt(server, "192.0.2.1")
 	r := &splitRepository{
 		t: t, origin: t.TempDir(), server: server.project("shop", ""), home: home.project("shop", ""), homeBed: home, byProfiles: byProfiles,
 		database: "db", migration: "select 1",
@@ -273,7 +273,7 @@ func (r *splitRepository) cleanAndLoseHome() {
 	r.homeBed.powerOff()
 	r.server.seesServices("shop", r.home.node, "db unknown", "migrate unknown")
 	r.appFinds("an outage at home", "error")
-	r.homeBed.powerOn(true)
+	r.homeBed.powerOnWithDocker(true)
 	r.appFinds("the end of the outage", "real")
 
 	r.selectProfiles(r.server, "server")

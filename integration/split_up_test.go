@@ -16,28 +16,13 @@ import (
 // separate compose projects.
 type upBed struct {
 	t            *testing.T
-	server, home *composeBed
+	server, home *node
 }
 
 // newUpBed starts the cluster. Both machines run the given Docker version. An empty version selects nerdctl instead.
 func newUpBed(t *testing.T, docker string) *upBed {
 	need.Programs(t, "git", "script")
-	in := newInternet(t)
-	add := func(place func(*machine) *machine) (*composeBed, *machine) {
-		if docker == "" {
-			m := place(in.newMachine(withCompose(t, nodeOptions{})))
-			return newComposeBed(m.node), m
-		}
-		b := in.newDockerBedOf(newDockerdOf(t, docker), nodeOptions{}, place)
-		return b.composeBed, b.machine
-	}
-	server, serverMachine := add(func(m *machine) *machine { return m.atPublic(1) })
-	home, homeMachine := add(func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
-	server.startAgent()
-	server.cli("cluster", "init", "--network", "auto")
-	server.awaitReady()
-	home.startAgent()
-	homeMachine.joinAt(serverMachine, "192.0.2.1")
+	server, home, _ := newLab(t).startServerAndHome(nodeOptions{docker: docker, nerdctl: docker == ""})
 	return &upBed{t, server, home}
 }
 
@@ -59,7 +44,7 @@ func (d *composeDir) declines(args string) composeResult {
 // lists the service names in sorted order, separated by spaces.
 func (d *composeDir) hasContainers(services string) {
 	d.t.Helper()
-	r := d.typed(fmt.Sprintf("%s ps -a --format '{{.Names}}' | sed -n 's/^%s-//p' | sed 's/-1$//' | sort | xargs", d.nerdctl, filepath.Base(d.path)))
+	r := d.typed(fmt.Sprintf("%s ps -a --format '{{.Names}}' | sed -n 's/^%s-//p' | sed 's/-1$//' | sort | xargs", d.engineClient(), filepath.Base(d.path)))
 	if strings.TrimSpace(r.stdout) != services {
 		d.t.Errorf("%s should have containers of %q: %v", d.name, services, r)
 	}

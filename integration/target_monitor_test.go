@@ -55,7 +55,7 @@ func BenchmarkTargetIdleTraffic(b *testing.B) {
 }
 
 // uplinkBytes returns how much eth0 has sent and received.
-func (m *machine) uplinkBytes() float64 {
+func (m *node) uplinkBytes() float64 {
 	m.t.Helper()
 	var links []struct {
 		Stats64 struct{ RX, TX struct{ Bytes float64 } }

@@ -36,13 +36,13 @@ func BenchmarkTargetSitesJoin(b *testing.B) {
 // timeJoins has machines behind a NAT and public ones join a new cluster in turns.
 func timeJoins(t testing.TB, joins int) (took []time.Duration) {
 	t.Helper()
-	in := newInternet(t)
-	server := in.newMachine(nodeOptions{}).atPublic(1)
+	in := newLab(t)
+	server := in.newNode(nodeOptions{}).atPublic(1)
 	server.startAgent("--init")
 	server.awaitReady()
 	target := server.serve("web").Address
 	for i := range joins {
-		m := in.newMachine(nodeOptions{})
+		m := in.newNode(nodeOptions{})
 		if i%2 == 0 {
 			m.atSite(in.newSite(10+i), 12)
 		} else {
@@ -87,7 +87,7 @@ func BenchmarkTargetSitesEvents(b *testing.B) {
 func BenchmarkTargetSitesServerName(b *testing.B) {
 	need.Programs(b, "unshare", "mount")
 	const name = "server.example.test"
-	in := newInternet(b)
+	in := newLab(b)
 	var serverHost atomic.Uint32
 	serverHost.Store(1)
 	serveName(b, in, name, &serverHost)
@@ -98,8 +98,8 @@ func BenchmarkTargetSitesServerName(b *testing.B) {
 	if err := os.WriteFile(program, []byte(script), 0o700); err != nil {
 		b.Fatal(err)
 	}
-	server := in.newMachine(nodeOptions{build: program, flags: []string{"--advertise", name}}).atPublic(1)
-	home := in.newMachine(nodeOptions{build: program}).atSite(in.newSite(10), 12)
+	server := in.newNode(nodeOptions{build: program, flags: []string{"--advertise", name}}).atPublic(1)
+	home := in.newNode(nodeOptions{build: program}).atSite(in.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()
@@ -120,7 +120,7 @@ func BenchmarkTargetSitesServerName(b *testing.B) {
 }
 
 // serveName runs a resolver at 192.0.2.254 for which name is 192.0.2.host.
-func serveName(t testing.TB, in *internet, name string, host *atomic.Uint32) {
+func serveName(t testing.TB, in *lab, name string, host *atomic.Uint32) {
 	t.Helper()
 	var conn net.PacketConn
 	if err := in.lan.Outside.Do(func() (err error) { conn, err = net.ListenPacket("udp4", "192.0.2.254:53"); return err }); err != nil {

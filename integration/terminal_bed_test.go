@@ -34,7 +34,7 @@ func openTerminal(t testing.TB) (master, slave *os.File) {
 
 // outputAgreeing is like output, for a user at a terminal who answers yes to each of Stellar's questions. Only standard
 // input is the terminal. The questions appear there, so the result does not contain them.
-func (b *composeBed) outputAgreeing(cmd *exec.Cmd) composeResult {
+func (b *node) outputAgreeing(cmd *exec.Cmd) composeResult {
 	master, slave := openTerminal(b.t)
 	var user sync.WaitGroup
 	user.Go(func() { agree(master) })

@@ -28,9 +28,9 @@ volumes: {data: {}}
 // behind a NAT. The second machine joins with --role node.
 func TestTraceServices(t *testing.T) {
 	t.Parallel()
-	in := newInternet(t)
-	server := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
-	home := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	in := newLab(t)
+	server := in.newNode(nodeOptions{docker: debianDocker}).atPublic(1)
+	home := in.newNode(nodeOptions{docker: debianDocker}).atSite(in.newSite(10), 12)
 	server.startAgent()
 	server.cli("cluster", "init", "--network", "auto")
 	server.awaitReady()
@@ -52,7 +52,7 @@ func TestTraceServices(t *testing.T) {
 	server.awaitTrace("proxy", "db:80", "", " there "+home.name+" ")
 }
 
-func tracePorts(server, home *dockerBed) {
+func tracePorts(server, home *node) {
 	server.awaitTrace("proxy", "app:80", "", ":80 is open")
 	server.awaitTrace("db", "app:80", "", ":80 is open")
 	server.awaitTrace(server.name, "app:80", "", ":80 is open")
@@ -64,7 +64,7 @@ func tracePorts(server, home *dockerBed) {
 	server.refuses(4, "does not forward port 80", "trace", "app", "192.0.2.1:80")
 }
 
-func traceBlockedPorts(server, home *dockerBed) {
+func traceBlockedPorts(server, home *node) {
 	server.cli("network", "allow", "shop-office", "shop-default", "--port", "tcp/5432")
 	fix := server.awaitTrace("admin", "app:80", "network-apart", "--port tcp/80")
 	server.cli(strings.Fields(fix)[1:]...)
@@ -81,7 +81,7 @@ func traceBlockedPorts(server, home *dockerBed) {
 	home.host.Run(home.t, "nft", "delete table ip test")
 }
 
-func traceServiceStates(server, home *dockerBed) {
+func traceServiceStates(server, home *node) {
 	const client = "203.0.113.9"
 	forwarded := server.name + ":8000"
 	server.cli("port", "add", "8000", "app:80")

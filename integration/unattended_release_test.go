@@ -15,7 +15,7 @@ import (
 )
 
 // scriptCommand returns a shell in which `stellar` calls the machine's agent.
-func (m *machine) scriptCommand(script string) *exec.Cmd {
+func (m *node) scriptCommand(script string) *exec.Cmd {
 	cmd := exec.CommandContext(m.t.Context(), "sh", "-c", `stellar() { "$0" --timeout `+wait.Timeout.String()+` "$@"; }; `+script, binary)
 	cmd.Env = append(os.Environ(), raceOptions, m.addressEnv())
 	return cmd
@@ -28,7 +28,7 @@ func TestStatusAfterJoin(t *testing.T) {
 	for site := 10; site < 13; site++ {
 		home := j.add(j.newSite(site))
 		home.cli("cluster", "join", "192.0.2.1", "--token-file", writeConfig(t, server.token()))
-		for _, m := range []*machine{home, server} {
+		for _, m := range []*node{home, server} {
 			if status := m.cli("status", "--wait", "--brief"); strings.TrimSpace(status) != "OK" {
 				t.Errorf("after the join of %s, %s reports: %s", home.name, m.name, status)
 			}

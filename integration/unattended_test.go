@@ -12,7 +12,7 @@ import (
 
 // notifications makes the test the systemd of the machine's next agent. The returned function reads the agent's
 // messages up to the next READY=1 or STOPPING=1, and returns that message.
-func (m *machine) notifications() (next func() string) {
+func (m *node) notifications() (next func() string) {
 	path := filepath.Join(m.dir, "notify.sock")
 	systemd, err := net.ListenPacket("unixgram", path)
 	if err != nil {
@@ -41,7 +41,7 @@ func (m *machine) notifications() (next func() string) {
 
 // TestRestartIsNoStop checks that systemd hears STOPPING=1 only from a process that exits.
 func TestRestartIsNoStop(t *testing.T) {
-	m := newJourney(t).newMachine(nodeOptions{})
+	m := newJourney(t).newNode(nodeOptions{})
 	m.atPublic(1)
 	next := m.notifications()
 	expect := func(want, when string) {

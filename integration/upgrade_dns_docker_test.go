@@ -22,7 +22,7 @@ func TestUpgradeLosesNoQueryInDocker(t *testing.T) {
 	}
 	pair := newPlainDockerPair(t, debianDocker, nil)
 	server, home := pair.server, pair.home
-	for _, m := range []*dockerBed{server, home} {
+	for _, m := range []*node{server, home} {
 		m.docker("network", "create", "edge")
 		pair.stellarDocker(m, "connect", "edge", "--join", "--yes")
 	}

@@ -21,7 +21,7 @@ import (
 // TestUpgradeUnderTraffic upgrades two nodes from the last release, one after the other.
 func TestUpgradeUnderTraffic(t *testing.T) {
 	t.Parallel()
-	testUpgradeUnderTraffic(t, lastRelease, func(machines []*machine) {
+	testUpgradeUnderTraffic(t, lastRelease, func(machines []*node) {
 		for _, m := range machines {
 			m.systemctl("stop")
 			m.startUpgraded()
@@ -33,13 +33,13 @@ func TestUpgradeUnderTraffic(t *testing.T) {
 // each feature.
 func TestUpgradeInOneStep(t *testing.T) {
 	t.Parallel()
-	testUpgradeUnderTraffic(t, release{"d321ce5a", 5}, func(machines []*machine) {
-		upgradeInOneStep(func(m *machine) { upgradeInOneTransaction(t, m) }, machines...)
+	testUpgradeUnderTraffic(t, release{"d321ce5a", 5}, func(machines []*node) {
+		upgradeInOneStep(func(m *node) { upgradeInOneTransaction(t, m) }, machines...)
 	})
 }
 
 // upgradeInOneStep stops all agents, and then calls start for each machine. The server must come first.
-func upgradeInOneStep(start func(*machine), machines ...*machine) {
+func upgradeInOneStep(start func(*node), machines ...*node) {
 	for _, m := range machines {
 		m.systemctl("stop")
 	}
@@ -49,16 +49,16 @@ func upgradeInOneStep(start func(*machine), machines ...*machine) {
 }
 
 // testUpgradeUnderTraffic checks that no allowed datagram is lost during an upgrade, and that no forbidden datagram arrives.
-func testUpgradeUnderTraffic(t *testing.T, from release, upgrade func([]*machine)) {
+func testUpgradeUnderTraffic(t *testing.T, from release, upgrade func([]*node)) {
 	need.Root(t)
-	in, old := newInternet(t), nodeOptions{build: from.build(t)}
-	a := in.newMachine(old).atPublic(1)
-	b := in.newDockerBed(old, func(m *machine) *machine { return m.atPublic(2) })
+	in, old := newLab(t), nodeOptions{build: from.build(t)}
+	a := in.newNode(old).atPublic(1)
+	b := in.newNode(nodeOptions{docker: debianDocker, build: old.build}).atPublic(2)
 	a.startAgent()
 	a.cli("cluster", "init", "--network", "10.208.0.0/12") // This range is clear of the networks that Docker creates.
 	a.awaitReady()
 	b.startAgent()
-	b.machine.joinAt(a, "192.0.2.1")
+	b.joinAt(a, "192.0.2.1")
 	allowed, forbidden := upgradeStreams(t, a, b)
 	awaitAllowed := func() {
 		for _, s := range allowed {
@@ -66,7 +66,7 @@ func testUpgradeUnderTraffic(t *testing.T, from release, upgrade func([]*machine
 		}
 	}
 	awaitAllowed()
-	machines := []*machine{a, b.machine}
+	machines := []*node{a, b}
 
 	stop := startUDPStreams(t, slices.Concat(allowed, forbidden))
 	upgrade(machines)
@@ -82,7 +82,7 @@ func testUpgradeUnderTraffic(t *testing.T, from release, upgrade func([]*machine
 }
 
 // upgradeStreams creates networks, containers and ports, and returns a stream for each kind of path between them.
-func upgradeStreams(t *testing.T, a *machine, b *dockerBed) (allowed, forbidden []udpStream) {
+func upgradeStreams(t *testing.T, a *node, b *node) (allowed, forbidden []udpStream) {
 	a.cli("network", "set", "default", "--allow-from", "none")
 	a.cli("network", "create", "mesh", "--docker")
 	a.cli("network", "create", "staging")
@@ -90,9 +90,9 @@ func upgradeStreams(t *testing.T, a *machine, b *dockerBed) (allowed, forbidden 
 	a.followed("mesh")
 	a.followed("staging")
 	peer := func(n *node, e endpoint) udpPeer { return newUDPPeer(t, n.pidOf(e.Container), e.Address) }
-	web, local := peer(a.node, a.start("web", "publish", "8080:7000/udp")), peer(a.node, a.start("local"))
-	meshed, staged := peer(a.node, a.in("mesh", "meshed")), peer(b.node, b.node.in("staging", "staged"))
-	remote, managed := peer(b.node, b.node.start("remote")), startManagedPeer(t, b, "mesh")
+	web, local := peer(a, a.start("web", "publish", "8080:7000/udp")), peer(a, a.start("local"))
+	meshed, staged := peer(a, a.in("mesh", "meshed")), peer(b, b.in("staging", "staged"))
+	remote, managed := peer(b, b.start("remote")), startManagedPeer(t, b, "mesh")
 	remoteEcho, webEcho := remote.echo(t, 7000), web.echo(t, 7000)
 	a.forward("2200/udp", "remote:7000", "--yes") // An old agent cannot tell what the port makes public.
 	outside := udpPeer{ns: netns.NsHandle(a.outside.FD)}
@@ -122,7 +122,7 @@ func upgradeStreams(t *testing.T, a *machine, b *dockerBed) (allowed, forbidden 
 }
 
 // startManagedPeer starts a Docker container on the managed bridge of a network.
-func startManagedPeer(t *testing.T, b *dockerBed, network string) udpPeer {
+func startManagedPeer(t *testing.T, b *node, network string) udpPeer {
 	const name = "managed"
 	b.eventually("Docker has the network", func() error { _, err := b.daemon.do("network", "inspect", network); return err })
 	b.docker("run", "-d", "--name", name, "--network", network, testx.BusyboxName, "sleep", "infinity")
@@ -136,11 +136,11 @@ func startManagedPeer(t *testing.T, b *dockerBed, network string) udpPeer {
 		}
 		return nil
 	})
-	return newUDPPeer(t, pid, b.addresses(name)[0])
+	return newUDPPeer(t, pid, b.dockerAddresses(name)[0])
 }
 
 // startUpgraded starts a stopped agent with the program under test.
-func (m *machine) startUpgraded() {
+func (m *node) startUpgraded() {
 	m.t.Helper()
 	m.build = ""
 	m.systemctl("start")
@@ -148,7 +148,7 @@ func (m *machine) startUpgraded() {
 }
 
 // upgradeInOneTransaction upgrades a stopped agent, and checks that one transaction deletes all former tables and writes the new rules.
-func upgradeInOneTransaction(t *testing.T, m *machine) {
+func upgradeInOneTransaction(t *testing.T, m *node) {
 	transactions := recordNFTTransactions(t, m.host)
 	m.startUpgraded()
 	isFormer := func(table string) bool { return slices.Contains(layout.FormerTables(), table) }
@@ -162,7 +162,7 @@ func upgradeInOneTransaction(t *testing.T, m *machine) {
 }
 
 // expectArrivalWithoutRules shows that only the rules have stopped the forbidden streams. It stops the agents.
-func expectArrivalWithoutRules(machines []*machine, forbidden []udpStream) {
+func expectArrivalWithoutRules(machines []*node, forbidden []udpStream) {
 	for _, m := range machines {
 		m.systemctl("stop")
 		m.host.Run(m.t, "nft", "flush", "ruleset")

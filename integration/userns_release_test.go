@@ -58,7 +58,7 @@ func TestUsernsRemapNames(t *testing.T) {
 }
 
 // remapUsers restarts dockerd with userns-remap, so that the root of its containers is user 100000.
-func (b *dockerBed) remapUsers() {
+func (b *node) remapUsers() {
 	b.t.Helper()
 	b.daemon.stop(syscall.SIGTERM)
 	// The command sees the machine's private /etc.
@@ -68,6 +68,6 @@ func (b *dockerBed) remapUsers() {
 			b.t.Fatal(err)
 		}
 	}
-	b.daemon.start(b.node, "--userns-remap", "daemon")
+	b.daemon.start(b, "--userns-remap", "daemon")
 	b.daemon.load(testx.MustBusybox(b.t))
 }

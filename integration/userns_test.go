@@ -24,23 +24,23 @@ networks: {front: {}, back: {}}
 // rules that rewrite a packet there.
 type usernsBed struct {
 	t            *testing.T
-	server, home *dockerBed
+	server, home *node
 	internet     *testx.NetNS // has the address 192.0.2.254
 	homeRouter   *testx.NetNS
 }
 
 func newUsernsBed(t *testing.T, docker string) *usernsBed {
-	in := newInternet(t)
+	in := newLab(t)
 	site := in.newSite(10)
 	b := &usernsBed{t: t, internet: in.lan.Outside, homeRouter: site.router}
-	b.server = in.newDockerBedOf(newDockerdOf(t, docker), nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
-	b.home = in.newDockerBedOf(newDockerdOf(t, docker), nodeOptions{userns: true}, func(m *machine) *machine { return m.atSite(site, 12) })
+	b.server = in.newNode(nodeOptions{docker: docker}).atPublic(1)
+	b.home = in.newNode(nodeOptions{docker: docker, userns: true}).atSite(site, 12)
 	b.server.initCluster()
 	b.home.startAgent()
 	for _, pid := range []int{b.home.containerd.PID(), b.home.daemon.cmd.Process.Pid, b.home.agent.Process.Pid} {
 		wantOtherUserNamespace(t, pid)
 	}
-	b.home.machine.joinAt(b.server.machine, "192.0.2.1")
+	b.home.joinAt(b.server, "192.0.2.1")
 	return b
 }
 
@@ -137,7 +137,7 @@ func (b *usernsBed) checkAgentPorts() {
 // wantClosedToFront fails if a container of the network front, on either machine, can connect to a target.
 func (b *usernsBed) wantClosedToFront(targets ...string) {
 	b.t.Helper()
-	for container, m := range map[string]*dockerBed{"shop-app-1": b.home, "shop-proxy-1": b.server} {
+	for container, m := range map[string]*node{"shop-app-1": b.home, "shop-proxy-1": b.server} {
 		if out, err := m.shell(container, printOpenPorts(targets...)); err != nil || out != "" {
 			b.t.Errorf("%s reaches %q: %v", container, out, err)
 		}

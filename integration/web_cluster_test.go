@@ -37,14 +37,14 @@ type webTab struct {
 	node *node
 }
 
-func openWeb(m *machine) webTab {
+func openWeb(m *node) webTab {
 	m.t.Helper()
 	url := strings.TrimSpace(m.host.Run(m.t, binary, "web", "--config", writeConfig(m.t, webConfig), "--data-dir", filepath.Join(m.dir, "data")))
 	p := chrome.Start(m.t, m.host, url).Page(m.t)
 	p.Scheme("light")
 	chrome.Run(p, chromedp.Navigate(url))
 	p.Until(quiet, "the page is live", webLive)
-	return webTab{p, m.node}
+	return webTab{p, m}
 }
 
 func (p webTab) open(view string) {
@@ -84,26 +84,26 @@ func (p webTab) pictures(name string) {
 }
 
 // webCluster is a public server, two machines in one home and one in another.
-type webCluster struct{ server, home, pi, shed *machine }
+type webCluster struct{ server, home, pi, shed *node }
 
 func startWebCluster(t *testing.T) webCluster {
 	t.Helper()
-	in := newInternet(t)
-	named := func(name string, o nodeOptions) *machine {
+	in := newLab(t)
+	named := func(name string, o nodeOptions) *node {
 		o.config = webConfig
-		m := in.newMachine(o)
+		m := in.newNode(o)
 		m.name = name
 		return m
 	}
 	lan := in.newSite(10)
 	c := webCluster{
-		server: named("server", nodeOptions{}).atPublic(1), home: named("home", withCompose(t, nodeOptions{})).atSite(lan, 12),
+		server: named("server", nodeOptions{}).atPublic(1), home: named("home", nodeOptions{nerdctl: true}).atSite(lan, 12),
 		pi: named("pi", nodeOptions{}).atSite(lan, 13), shed: named("shed", nodeOptions{}).atSite(in.newSite(20), 14),
 	}
 	c.server.startAgent()
 	c.server.cli("cluster", "init", "--network", "auto") // the picture has the guides' addresses
 	c.server.awaitReady()
-	for _, m := range []*machine{c.home, c.pi, c.shed} {
+	for _, m := range []*node{c.home, c.pi, c.shed} {
 		m.startAgent()
 		m.joinAt(c.server, "192.0.2.1")
 	}
@@ -146,7 +146,7 @@ func TestWebCluster(t *testing.T) {
 	p.shows(".state", "No grants")
 	p.pictures("empty")
 
-	projects := newComposeBed(c.home.node)
+	projects := c.home
 	projects.project("shop", webShop).compose("up", "-d")
 	projects.project("traefik", webProxy).compose("up", "-d")
 	c.showsHealthySite(p)

@@ -65,20 +65,20 @@ func TestWebDetailsFollow(t *testing.T) {
 }
 
 // startWebVoters starts three voters at public addresses, and a fourth machine behind a NAT.
-func startWebVoters(t *testing.T) (voters []*machine, home *machine) {
+func startWebVoters(t *testing.T) (voters []*node, home *node) {
 	t.Helper()
-	in := newInternet(t)
-	named := func(name string) *machine {
-		m := in.newMachine(nodeOptions{config: webConfig})
+	in := newLab(t)
+	named := func(name string) *node {
+		m := in.newNode(nodeOptions{config: webConfig})
 		m.name = name
 		return m
 	}
-	voters = []*machine{named("server").atPublic(1), named("second").atPublic(2), named("third").atPublic(3)}
+	voters = []*node{named("server").atPublic(1), named("second").atPublic(2), named("third").atPublic(3)}
 	home = named("home").atSite(in.newSite(10), 12)
 	voters[0].startAgent()
 	voters[0].cli("cluster", "init")
 	voters[0].awaitReady()
-	for _, m := range []*machine{voters[1], voters[2], home} {
+	for _, m := range []*node{voters[1], voters[2], home} {
 		m.startAgent()
 		m.joinAt(voters[0], "192.0.2.1")
 	}
@@ -167,10 +167,10 @@ func TestWebDeadPort(t *testing.T) {
 }
 
 // startWebPair starts a public server and a machine behind a NAT.
-func startWebPair(t *testing.T) (server, home *machine) {
+func startWebPair(t *testing.T) (server, home *node) {
 	t.Helper()
-	in := newInternet(t)
-	server, home = in.newMachine(nodeOptions{config: webConfig}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	in := newLab(t)
+	server, home = in.newNode(nodeOptions{config: webConfig}).atPublic(1), in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 	server.name, home.name = "server", "home"
 	server.startAgent()
 	server.cli("cluster", "init")

@@ -167,3 +167,7 @@ func checkStatic(file string) error {
 	}
 	return nil
 }
+
+// BuildTags are the tags with which the Makefile builds everything. A test that builds a program
+// passes them too, so that it tests what is released and shares Go's build cache.
+const BuildTags = "grpcnotrace"

@@ -23,9 +23,9 @@ import (
 // envNetem impairs each public link in each direction, such as "delay 150ms loss 3%".
 const envNetem = "STELLAR_TEST_NETEM"
 
-// internet is a router, 192.0.2.254, that knows only public addresses, with machines and NATs
-// around it. Unlike in testx.NewSites, machines can reboot, move and change their addresses.
-type internet struct {
+// lab is the internet of a test: a router, 192.0.2.254, that knows only public addresses, with nodes and NATs around it.
+// Its nodes can reboot, move and change their addresses. example_test.go shows its use.
+type lab struct {
 	t     testing.TB
 	lan   *testx.LAN // Outside is the router
 	ports int
@@ -33,42 +33,30 @@ type internet struct {
 
 // lanSite is a switch behind a router, which has the first address of its /24.
 type lanSite struct {
-	internet *internet
+	internet *lab
 	router   *testx.NetNS
 	bridge   string
 	prefix   string // the first three bytes, such as "192.168.1"
 	port     string // the other end of the router's link wan
 }
 
-// machine is a node that can be rewired and switched off.
-type machine struct {
-	*node
-	internet *internet
-	port     string // the other end of eth0
-	wire     func() // creates eth0 as it was last connected
-
-	wgName     string
-	stopWG     func()
-	containers []string // started again at boot
-}
-
-func newInternet(t testing.TB) *internet {
+func newLab(t testing.TB) *lab {
 	t.Helper()
 	need.Programs(t, "ss")
 	router := testx.NewNetNS(t)
 	router.Run(t, "sh", "-ec", `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv6.conf.default.accept_dad=0
 		ip address add 192.0.2.254/32 dev lo; ip route add blackhole default
 		ip address add 2001:db8::254/128 dev lo; ip -6 route add blackhole default`)
-	return &internet{t: t, lan: &testx.LAN{Outside: router}}
+	return &lab{t: t, lan: &testx.LAN{Outside: router}}
 }
 
-func (in *internet) newPort() string {
+func (in *lab) newPort() string {
 	in.ports++
 	return "port" + strconv.Itoa(in.ports)
 }
 
 // connect gives ns a new link with the address 192.0.2.host, and returns the router's end of it.
-func (in *internet) connect(ns *testx.NetNS, link string, host int) (port string) {
+func (in *lab) connect(ns *testx.NetNS, link string, host int) (port string) {
 	in.t.Helper()
 	port = in.newPort()
 	_, _ = ns.Output("ip", "link", "del", link) // there may be none
@@ -84,7 +72,7 @@ func (in *internet) connect(ns *testx.NetNS, link string, host int) (port string
 
 // connectIPv6 adds IPv6 to a link of connect: ns gets address and a default route, and the router,
 // 2001:db8::254, sends prefix there.
-func (in *internet) connectIPv6(ns *testx.NetNS, link, port, address, prefix string) {
+func (in *lab) connectIPv6(ns *testx.NetNS, link, port, address, prefix string) {
 	in.t.Helper()
 	ns.Run(in.t, "sh", "-ec", fmt.Sprintf(
 		"ip address replace %[2]s/128 dev %[1]s nodad; ip address replace fe80::2/64 dev %[1]s nodad; ip -6 route replace default via fe80::254 dev %[1]s", link, address))
@@ -93,7 +81,7 @@ func (in *internet) connectIPv6(ns *testx.NetNS, link, port, address, prefix str
 
 // newSite creates the LAN 192.168.1.0/24 behind a NAT with the public address 192.0.2.host. It drops
 // inbound connections.
-func (in *internet) newSite(host int) *lanSite {
+func (in *lab) newSite(host int) *lanSite {
 	in.t.Helper()
 	s := in.newSwitch(testx.NewNetNS(in.t), "lan", "192.168.1")
 	s.router.Run(in.t, "nft", `table ip home {
@@ -106,7 +94,7 @@ func (in *internet) newSite(host int) *lanSite {
 }
 
 // newSwitch adds a LAN to a router.
-func (in *internet) newSwitch(router *testx.NetNS, bridge, prefix string) *lanSite {
+func (in *lab) newSwitch(router *testx.NetNS, bridge, prefix string) *lanSite {
 	in.t.Helper()
 	router.Run(in.t, "sh", "-ec", fmt.Sprintf(
 		"sysctl -qw net.ipv4.ip_forward=1; ip link add %[1]s address 02:00:00:00:00:01 type bridge; ip address add %[2]s.1/24 dev %[1]s; ip link set %[1]s up", bridge, prefix))
@@ -126,9 +114,9 @@ func (s *lanSite) forwardTo(host int) {
 	s.router.Run(s.internet.t, "nft", fmt.Sprintf("add rule ip home forwarded iifname wan dnat to 192.168.1.%d", host))
 }
 
-// newMachine creates a host with containerd, without a link and without an agent. Machines are
+// newNode creates a host with containerd, without a link and without an agent. Nodes are
 // named a, b, c, … in the order of their creation.
-func (in *internet) newMachine(o nodeOptions) *machine {
+func (in *lab) newNode(o nodeOptions) *node {
 	in.t.Helper()
 	newNetNS := testx.NewNetNS
 	if o.userns {
@@ -136,24 +124,39 @@ func (in *internet) newMachine(o nodeOptions) *machine {
 	}
 	host := newNetNS(in.t)
 	in.lan.Hosts = append(in.lan.Hosts, host)
-	m := &machine{internet: in, wgName: fmt.Sprintf("wg%d-%d", os.Getpid(), tunnels.Add(1))}
-	m.stopWG = host.WireGuard(in.t, m.wgName)
-	o.flags = append(o.flags, "--config", writeConfig(in.t, fmt.Sprintf("%s\n[tunnel]\ninterface = %q", o.config, m.wgName)))
-	m.node = newNode(in.t, in.lan, len(in.lan.Hosts)-1, o)
-	return m
+	wgName := fmt.Sprintf("wg%d-%d", os.Getpid(), tunnels.Add(1))
+	stopWG := host.WireGuard(in.t, wgName)
+	o.config += fmt.Sprintf("\n[tunnel]\ninterface = %q", wgName)
+	n := newNode(in.t, in.lan, len(in.lan.Hosts)-1, o)
+	n.lab, n.wgName, n.stopWG = in, wgName, stopWG
+	return n
+}
+
+// startServerAndHome forms the cluster that most users have: a server at the public address 192.0.2.1, and a machine
+// at 192.168.1.12 in a home whose NAT has the address 192.0.2.10.
+func (in *lab) startServerAndHome(o nodeOptions) (server, home *node, site *lanSite) {
+	in.t.Helper()
+	site = in.newSite(10)
+	server, home = in.newNode(o).atPublic(1), in.newNode(o).atSite(site, 12)
+	server.startAgent()
+	server.cli("cluster", "init", "--network", "auto")
+	server.awaitReady()
+	home.startAgent()
+	home.joinAt(server, "192.0.2.1")
+	return server, home, site
 }
 
 // atPublic connects the machine, or moves it, to the public address 192.0.2.host.
-func (m *machine) atPublic(host int) *machine {
-	m.wire = func() { m.port = m.internet.connect(m.host, "eth0", host) }
+func (m *node) atPublic(host int) *node {
+	m.wire = func() { m.port = m.lab.connect(m.host, "eth0", host) }
 	m.wire()
 	return m
 }
 
 // atSite connects the machine, or moves it, to the address number host of a site.
-func (m *machine) atSite(s *lanSite, host int) *machine {
+func (m *node) atSite(s *lanSite, host int) *node {
 	m.wire = func() {
-		m.port = m.internet.newPort()
+		m.port = m.lab.newPort()
 		_, _ = m.host.Output("ip", "link", "del", "eth0") // there may be none
 		s.router.Run(m.t, "sh", "-ec", fmt.Sprintf(
 			"ip link add %[1]s type veth peer name eth0 address 02:00:00:00:01:%[3]x netns %[2]s; ip link set %[1]s master %[4]s up", m.port, m.host.Name, m.name[0], s.bridge))
@@ -164,21 +167,34 @@ func (m *machine) atSite(s *lanSite, host int) *machine {
 }
 
 // joinAt joins the cluster of server by an address or name, with a new token.
-func (m *machine) joinAt(server *machine, address string) {
+func (m *node) joinAt(server *node, address string) {
 	m.t.Helper()
 	m.cli("cluster", "join", address, "--token-file", writeConfig(m.t, server.token()))
 	m.awaitReady()
 }
 
 // serve starts a container that comes back at each boot.
-func (m *machine) serve(id string, labels ...string) endpoint {
+func (m *node) serve(id string, labels ...string) endpoint {
 	m.t.Helper()
 	m.containers = append(m.containers, id)
 	return m.start(id, labels...)
 }
 
 // powerOff is a power failure: no peer is told, the kernel forgets everything and the disk stays.
-func (m *machine) powerOff() {
+func (m *node) powerOff() {
+	m.t.Helper()
+	if m.folders == "" {
+		m.cutPower()
+		return
+	}
+	m.powerOffEngine()
+	if m.daemon != nil {
+		m.daemon.stop(syscall.SIGKILL)
+	}
+}
+
+// cutPower is the part of powerOff that concerns the kernel, the agent and the containers of serve. containerd keeps running.
+func (m *node) cutPower() {
 	m.t.Helper()
 	m.host.Run(m.t, "ip", "link", "del", "eth0")
 	_ = m.stopAgent(syscall.SIGKILL) // the error is the signal
@@ -215,15 +231,35 @@ func (n *node) signalDNS(sig syscall.Signal) {
 }
 
 // powerOn boots a machine that was switched off, at the place where it was last connected. It
-// does not wait for a leader.
-func (m *machine) powerOn() {
+// does not wait for a leader. Docker starts after the agent.
+func (m *node) powerOn() {
+	m.t.Helper()
+	m.powerOnWithoutDocker()
+	if m.daemon != nil {
+		m.daemon.start(m)
+	}
+}
+
+// powerOnWithoutDocker starts containerd before the agent, so the containers may start without a network.
+func (m *node) powerOnWithoutDocker() {
+	m.t.Helper()
+	if m.folders != "" {
+		if err := m.containerd.Start(); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+	m.restorePower()
+}
+
+// restorePower undoes cutPower.
+func (m *node) restorePower() {
 	m.t.Helper()
 	m.wire()
 	m.boot()
 }
 
 // boot is powerOn for a machine that has its links.
-func (m *machine) boot() {
+func (m *node) boot() {
 	m.t.Helper()
 	m.stopWG = m.host.WireGuard(m.t, m.wgName)
 	m.startAgent()

@@ -187,56 +187,23 @@ func (d *dockerd) load(images ...testx.Image) {
 	}
 }
 
-// dockerBed is a machine that has Docker, and no nerdctl in its PATH.
-type dockerBed struct {
-	*composeBed
-	daemon  *dockerd
-	machine *machine
-}
-
-// newDockerBed adds a machine with Docker and busybox to the internet. place wires it. Its agent does not run yet.
-func (in *internet) newDockerBed(o nodeOptions, place func(*machine) *machine) *dockerBed {
-	in.t.Helper()
-	return in.newDockerBedOf(newDockerd(in.t), o, place)
-}
-
-func (in *internet) newDockerBedOf(d *dockerd, o nodeOptions, place func(*machine) *machine) *dockerBed {
-	in.t.Helper()
-	images := append(slices.Clone(o.images), testx.MustBusybox(in.t))
-	o.through, o.config = []string{"unshare", "-m", "sh", "-c", ownFolders, in.t.TempDir()}, o.config+"\n"+d.agentConfig()
-	m := place(in.newMachine(o))
-	b := &dockerBed{composeBed: newComposeBedFor(m.node, d.client()), daemon: d, machine: m}
-	b.env = append(b.env, d.env()...)
-	d.start(m.node)
-	d.load(images...)
-	return b
-}
-
-func (b *dockerBed) docker(args ...string) string {
+func (b *node) docker(args ...string) string {
 	b.t.Helper()
 	return b.daemon.docker(args...)
 }
 
-// powerOff is a power failure.
-func (b *dockerBed) powerOff() {
-	b.t.Helper()
-	b.composeBed.powerOff(b.machine)
-	b.daemon.stop(syscall.SIGKILL)
-}
-
-// powerOn boots the machine, with dockerd before the agent or after it.
-func (b *dockerBed) powerOn(dockerFirst bool) {
+// powerOnWithDocker is powerOn with dockerd before the agent or after it.
+func (b *node) powerOnWithDocker(dockerFirst bool) {
 	b.t.Helper()
 	if !dockerFirst {
-		b.composeBed.powerOn(b.machine)
-		b.daemon.start(b.node)
+		b.powerOn()
 		return
 	}
 	if err := b.containerd.Start(); err != nil {
 		b.t.Fatal(err)
 	}
-	b.daemon.start(b.node)
-	b.machine.powerOn()
+	b.daemon.start(b)
+	b.restorePower()
 }
 
 // plain runs `docker compose` without Stellar in the directory.
@@ -255,7 +222,7 @@ func (n *node) checkOutput() string {
 	return out
 }
 
-func (b *dockerBed) stellarDocker(args ...string) {
+func (b *node) stellarDocker(args ...string) {
 	b.t.Helper()
 	if r := b.outputAgreeing(b.command("/", binary, append([]string{"docker"}, args...)...)); r.code != 0 {
 		b.t.Fatalf("stellar docker %v: %v", args, r)
@@ -263,7 +230,7 @@ func (b *dockerBed) stellarDocker(args ...string) {
 }
 
 // prints waits until a script in a container prints a text that begins with want.
-func (b *dockerBed) prints(container, script, want string) {
+func (b *node) prints(container, script, want string) {
 	b.t.Helper()
 	b.eventually(container+": "+script, func() error {
 		out, err := b.daemon.do("exec", container, "timeout", "5", "sh", "-c", script)
@@ -275,7 +242,7 @@ func (b *dockerBed) prints(container, script, want string) {
 }
 
 // inNamespaceOf runs a script with this machine's programs in a container's network namespace.
-func (b *dockerBed) inNamespaceOf(container, script string) string {
+func (b *node) inNamespaceOf(container, script string) string {
 	b.t.Helper()
 	return b.host.Run(b.t, "nsenter", "--net", "--target", b.docker("inspect", "-f", "{{.State.Pid}}", container), "sh", "-ec", script)
 }

@@ -3,7 +3,6 @@ package integration
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"testing"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -22,58 +20,79 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// composeServer is the start of a compose file. A service with `<<: *server` answers at port 80
-// with its variable WHO, or else with its host name.
-const composeServer = `x-server: &server
-  image: ` + testx.BusyboxName + `
-  pull_policy: never
-  stop_signal: SIGKILL
-  command: [sh, -c, 'echo $${WHO:-$$(hostname)} >/tmp/index.html; exec httpd -f -h /tmp']
-`
-
-// withCompose returns options for a node that newComposeBed can use.
-func withCompose(t testing.TB, o nodeOptions) nodeOptions {
-	t.Helper()
-	need.Programs(t, "unshare", "nsenter")
-	o.version, o.through = testx.VersionForNerdctl(), []string{"unshare", "-m", "sh", "-c", ownFolders, t.TempDir()}
+// prepareEngine gives a node with Docker or nerdctl its private folders, and returns the options for its containerd and agent.
+func (n *node) prepareEngine(o nodeOptions) nodeOptions {
+	n.t.Helper()
+	if o.docker == "" && !o.nerdctl {
+		return o
+	}
+	need.Programs(n.t, "unshare", "nsenter")
+	n.folders = n.t.TempDir()
+	o.through = []string{"unshare", "-m", "sh", "-c", ownFolders, n.folders}
+	if o.nerdctl {
+		o.version = testx.VersionForNerdctl()
+	}
+	if o.docker != "" {
+		n.daemon = newDockerdOf(n.t, o.docker)
+		if o.prepareDocker != nil {
+			o.prepareDocker(n.daemon)
+		}
+		o.config += "\n" + n.daemon.agentConfig()
+	}
 	return o
 }
 
-// composeBed runs `stellar compose` and nerdctl on a node, as its user would.
-type composeBed struct {
-	*node
-	nerdctl string
-	env     []string
-}
-
-// newComposeBed takes a node that was made with withCompose. It removes the node's nerdctl
-// containers when the test ends.
-func newComposeBed(n *node) *composeBed {
+// startEngine makes the engine of prepareEngine ready for use. Docker gets busybox and the images of the options.
+func (n *node) startEngine(o nodeOptions) {
 	n.t.Helper()
-	b := newComposeBedFor(n, testx.Nerdctl(n.t))
-	b.removeAtEnd()
-	return b
+	if o.nerdctl {
+		n.useNerdctl()
+	}
+	if o.docker != "" {
+		n.useDocker(n.daemon)
+		n.daemon.start(n)
+		n.daemon.load(append(slices.Clone(o.images), testx.MustBusybox(n.t))...)
+	}
 }
 
-// newComposeBedFor returns a bed whose method nerd runs the given client.
-func newComposeBedFor(n *node, program string) *composeBed {
-	b := &composeBed{node: n, nerdctl: program}
+// useNerdctl lets the node's user run nerdctl, and removes its containers when the test ends.
+func (n *node) useNerdctl() {
+	n.t.Helper()
+	n.nerdctl = testx.Nerdctl(n.t)
+	n.env = n.userEnv(n.nerdctl)
+	n.removeAtEnd()
+}
+
+// useDocker lets the node's user run the client of d.
+func (n *node) useDocker(d *dockerd) {
+	n.daemon, n.env = d, append(n.userEnv(d.client()), d.env()...)
+}
+
+// userEnv returns the environment in which a user finds the agent, containerd and the given client.
+func (n *node) userEnv(client string) []string {
 	// The agent reads ports from the data root, and does not share containerd's private folders.
 	config := writeConfig(n.t, fmt.Sprintf("address = %q\ndata_root = %q\ncgroup_manager = \"cgroupfs\"", n.containerd.Address, n.t.TempDir()))
-	b.env = append(os.Environ(), raceOptions, "NERDCTL_TOML="+config, "STELLAR_ADDRESS=unix://"+filepath.Join(n.dir, "run", "stellar.sock"),
-		"PATH="+filepath.Dir(b.nerdctl)+":"+os.Getenv("PATH")+":/usr/sbin:/sbin",
+	return append(os.Environ(), raceOptions, "NERDCTL_TOML="+config, "STELLAR_ADDRESS=unix://"+filepath.Join(n.dir, "run", "stellar.sock"),
+		"PATH="+filepath.Dir(client)+":"+os.Getenv("PATH")+":/usr/sbin:/sbin",
 		"DOCKER_HOST=unix:///run/docker.sock", "DOCKER_CONTEXT=", "STELLAR_ENGINE=") // /run is private
-	return b
 }
 
-func (b *composeBed) removeAtEnd() {
-	n := b.node
+// engineClient returns the path of Docker's client, or of nerdctl on a node without Docker.
+func (n *node) engineClient() string {
+	if n.daemon != nil {
+		return n.daemon.client()
+	}
+	return n.nerdctl
+}
+
+// removeAtEnd removes the containers of nerdctl when the test ends.
+func (n *node) removeAtEnd() {
 	n.t.Cleanup(func() {
 		if log, err := os.ReadFile(filepath.Join(n.containerd.Dir, "containerd.log")); n.t.Failed() && err == nil {
-			n.t.Logf("%s's containers:\n%v\ncontainerd's log:\n%s", n.name, b.output(b.command("/", b.nerdctl, "ps", "-a")), log[max(0, len(log)-3000):])
+			n.t.Logf("%s's containers:\n%v\ncontainerd's log:\n%s", n.name, n.output(n.command("/", n.nerdctl, "ps", "-a")), log[max(0, len(log)-3000):])
 		}
-		if ids := strings.Fields(b.output(b.command("/", b.nerdctl, "ps", "-aq")).stdout); len(ids) > 0 {
-			if r := b.output(b.command("/", b.nerdctl, append([]string{"rm", "-f"}, ids...)...)); r.code != 0 {
+		if ids := strings.Fields(n.output(n.command("/", n.nerdctl, "ps", "-aq")).stdout); len(ids) > 0 {
+			if r := n.output(n.command("/", n.nerdctl, append([]string{"rm", "-f"}, ids...)...)); r.code != 0 {
 				n.t.Logf("clean up: %v", r)
 			}
 		}
@@ -91,7 +110,7 @@ func (n *node) enterContainerd() []string {
 }
 
 // command prepares a program that runs in dir, in containerd's namespaces. Its process is the program's.
-func (b *composeBed) command(dir, program string, args ...string) *exec.Cmd {
+func (b *node) command(dir, program string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*wait.Timeout)
 	b.t.Cleanup(cancel)
 	argv := append(b.enterContainerd(), "env", "-C", dir, program)
@@ -110,7 +129,7 @@ func (r composeResult) String() string {
 	return fmt.Sprintf("exit code %d\n%s%s", r.code, r.stdout, r.stderr)
 }
 
-func (b *composeBed) output(cmd *exec.Cmd) composeResult {
+func (b *node) output(cmd *exec.Cmd) composeResult {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
@@ -120,58 +139,18 @@ func (b *composeBed) output(cmd *exec.Cmd) composeResult {
 	return composeResult{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
 }
 
-// nerd runs nerdctl, which must succeed.
-func (b *composeBed) nerd(args ...string) string {
+// nerd runs the node's engineClient, which must succeed.
+func (b *node) nerd(args ...string) string {
 	b.t.Helper()
-	r := b.output(b.command("/", b.nerdctl, args...))
+	r := b.output(b.command("/", b.engineClient(), args...))
 	if r.code != 0 {
 		b.t.Fatalf("nerdctl %s: %v", strings.Join(args, " "), r)
 	}
 	return r.stdout
 }
 
-// composeDir is the directory of a compose project on one node.
-type composeDir struct {
-	*composeBed
-	path string
-}
-
-// project writes compose.yaml into a new directory with the project's name.
-func (b *composeBed) project(name, file string) *composeDir {
-	b.t.Helper()
-	d := &composeDir{b, filepath.Join(b.t.TempDir(), name)}
-	d.write("compose.yaml", file)
-	return d
-}
-
-func (d *composeDir) write(name, text string) {
-	d.t.Helper()
-	path := filepath.Join(d.path, name)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
-		d.t.Fatal(err)
-	}
-}
-
-// composeCommand prepares `stellar compose --yes`, as a script runs it.
-func (d *composeDir) composeCommand(args ...string) *exec.Cmd {
-	return d.command(d.path, binary, append([]string{"compose", "--yes"}, args...)...)
-}
-
-// try runs `stellar compose` in the directory.
-func (d *composeDir) try(args ...string) composeResult { return d.output(d.composeCommand(args...)) }
-
-// compose is try for what must succeed.
-func (d *composeDir) compose(args ...string) composeResult {
-	d.t.Helper()
-	r := d.try(args...)
-	if r.code != 0 {
-		d.t.Fatalf("stellar compose %s: %v\n%s", strings.Join(args, " "), r, d.tail())
-	}
-	return r
-}
-
 // endpointsOf returns the endpoints of the container that nerdctl calls name.
-func (b *composeBed) endpointsOf(name string) (found []api.Endpoint) {
+func (b *node) endpointsOf(name string) (found []api.Endpoint) {
 	b.t.Helper()
 	err := b.ask(func(ctx context.Context, c *client.Client) error {
 		all, err := c.Endpoints(ctx, "")
@@ -185,7 +164,7 @@ func (b *composeBed) endpointsOf(name string) (found []api.Endpoint) {
 }
 
 // shell runs a script in the container that nerdctl calls name.
-func (b *composeBed) shell(name, script string) (string, error) {
+func (b *node) shell(name, script string) (string, error) {
 	endpoints := b.endpointsOf(name)
 	if len(endpoints) == 0 {
 		return "", fmt.Errorf("%s has no endpoint", name)
@@ -194,7 +173,7 @@ func (b *composeBed) shell(name, script string) (string, error) {
 }
 
 // gets waits until the container gets the expected answer from each host's port 80.
-func (b *composeBed) gets(name string, answers map[string]string) {
+func (b *node) gets(name string, answers map[string]string) {
 	b.t.Helper()
 	var script, want string
 	for host, answer := range answers {
@@ -209,28 +188,9 @@ func (b *composeBed) gets(name string, answers map[string]string) {
 	})
 }
 
-// projectNetworks returns the names of the networks that belong to a project, sorted.
-func (b *composeBed) projectNetworks(project string) (names []string) {
-	b.t.Helper()
-	err := b.ask(func(ctx context.Context, c *client.Client) error {
-		networks, _, err := c.Networks(ctx)
-		for _, n := range networks {
-			if n.Project == project {
-				names = append(names, n.Name)
-			}
-		}
-		return err
-	})
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	slices.Sort(names)
-	return names
-}
-
-// powerOff is machine.powerOff for containers that containerd restarts by their policy. It also
+// powerOffEngine is cutPower for containers that containerd restarts by their policy. It also
 // kills containerd, its shims and loggers, which all are in its private mount namespace.
-func (b *composeBed) powerOff(m *machine) {
+func (b *node) powerOffEngine() {
 	b.t.Helper()
 	var pids []string
 	if running := strings.Fields(b.nerd("ps", "-q")); len(running) > 0 {
@@ -243,7 +203,7 @@ func (b *composeBed) powerOff(m *machine) {
 	if err := b.containerd.Kill9(); err != nil {
 		b.t.Fatal(err)
 	}
-	m.powerOff()
+	b.cutPower()
 	links, _ := filepath.Glob("/proc/[0-9]*/ns/mnt") // the pattern is valid
 	for _, link := range links {
 		if ns, err := os.Readlink(link); err == nil && ns == private {
@@ -255,15 +215,6 @@ func (b *composeBed) powerOff(m *machine) {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // fails if it has ended
 		}
 	}
-}
-
-// powerOn starts containerd before the agent, so the containers may start without a network.
-func (b *composeBed) powerOn(m *machine) {
-	b.t.Helper()
-	if err := b.containerd.Start(); err != nil {
-		b.t.Fatal(err)
-	}
-	m.powerOn()
 }
 
 func sameNames(got []string, want ...string) error {

@@ -1,0 +1,51 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// TestExample is the model for a new whole-node test. It shows that a container on a server reaches one behind a NAT
+// by its name, also after a power failure at home.
+//
+// Run it with `sudo go test -tags grpcnotrace -v -run TestExample ./integration`.
+func TestExample(t *testing.T) {
+	// Each test has namespaces and processes of its own, which end with it, so all tests run in parallel.
+	t.Parallel()
+
+	// A lab is an internet to which a test adds sites and nodes. nodeOptions selects Docker, nerdctl, a configuration
+	// file or an earlier release. For nodes on one LAN that never reboot, startNode and startCluster are shorter.
+	in := newLab(t)
+	server := in.newNode(nodeOptions{}).atPublic(1)
+	home := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
+
+	// cli runs `stellar` on a node, and fails the test if the command fails. startServerAndHome has these steps too.
+	server.startAgent()
+	server.cli("cluster", "init")
+	server.awaitReady()
+	home.startAgent()
+	home.joinAt(server, "192.0.2.1")
+
+	// serve starts a busybox with the label stellar.io/network and the given further labels, here stellar.io/name.
+	server.serve("client")
+	home.serve("database", "name", "db")
+
+	// A test never sleeps. eventually repeats a check until it passes, and shows the agent's log if it never does.
+	reachesDatabase := func() error {
+		address := home.await("database", "attached").Address
+		out, err := server.exec("client", "ping", "-c", "1", "-W", "1", "db")
+		if err == nil && !strings.Contains(out, "from "+address+":") {
+			return fmt.Errorf("the answer does not come from %s:\n%s", address, out)
+		}
+		return err
+	}
+	server.eventually("the client reaches db", reachesDatabase)
+
+	home.powerOff()
+	home.powerOn()
+	home.awaitReady()
+	server.eventually("the client reaches db after the power failure", reachesDatabase)
+
+	// When the test ends, it also fails if an agent has logged an error, panicked or raced.
+}
