@@ -27,13 +27,13 @@ func TestExample(t *testing.T) {
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
 
-	// serve starts a busybox with the label stellar.io/network and the given further labels, here stellar.io/name.
+	// serve starts a busybox with the label stellar.io/network, and starts it again at each boot.
 	server.serve("client")
-	home.serve("database", "name", "db")
+	home.serve("db")
 
 	// A test never sleeps. eventually repeats a check until it passes, and shows the agent's log if it never does.
 	reachesDatabase := func() error {
-		address := home.await("database", "attached").Address
+		address := home.await("db", "attached").Address
 		out, err := server.exec("client", "ping", "-c", "1", "-W", "1", "db")
 		if err == nil && !strings.Contains(out, "from "+address+":") {
 			return fmt.Errorf("the answer does not come from %s:\n%s", address, out)
