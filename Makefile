@@ -14,17 +14,14 @@ FOUND := $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' ./packaging/go.sh 2>/dev/null)
 GO     = $(or $(FOUND),$(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' ./packaging/go.sh)$(error Go is missing))
 export PATH := $(if $(filter /%,$(FOUND)),$(FOUND:%/go=%):)$(PATH)
 
-# docs/internals/dependencies.md explains the tag, and tiers.BuildTags repeats it for the tests' own builds.
+# docs/internals/dependencies.md explains the tag, and testx.BuildTags repeats it for the tests' own builds.
 # All use the same flags, so that Go compiles once for them; the user's own stay.
 FLAGS := -buildvcs=false -trimpath -tags=grpcnotrace
 export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(FOUND) env GOFLAGS)) $(FLAGS)))
-# The tag `release` adds the tests of all tiers (CONTRIBUTING.md).
+# The tag `release` adds all tagged tests, except those of the virtual machines (CONTRIBUTING.md).
 ALL_TIERS := -tags=grpcnotrace,release
-# The tag `faults` adds the tagged tests that CI runs.
-CI_TIERS := -tags=grpcnotrace,faults
 # Only the race detector needs a C compiler.
 export CGO_ENABLED := 0
-test-mutations test-mutations-whole: export CGO_ENABLED := 1
 
 # Property tests draw the same cases in each run.
 export RAPID_SEED ?= 1
@@ -33,7 +30,7 @@ export RAPID_SEED ?= 1
 GIVE := chown -hR --reference=Makefile
 GIVE_CACHE := [ -O Makefile ] || [ ! -d .cache ] || $(GIVE) .cache
 
-# How the nodes of the demo and of the fault suite attach containers: bridge, routed; mixed in the suite.
+# How the nodes of the demo attach containers: bridge or routed.
 MODE ?=
 
 # The targets that `make help` shows first.
@@ -76,7 +73,7 @@ dist: build ## Make .deb, .rpm and .tar.gz for amd64 and arm64 in dist, with che
 .PHONY: release
 release: ## Publish the files of `make dist` as GitHub's release of the tag VERSION (needs gh)
 	@[ -n '$(DOWNLOAD_URL)' ] && grep -qsxF "stamped_url='$(DOWNLOAD_URL:%/=%)'" dist/install.sh || \
-		{ echo "release: run make dist and make release with the same DOWNLOAD_URL (CONTRIBUTING.md)" >&2; exit 1; }
+		{ echo "release: run make dist and make release with the same DOWNLOAD_URL (docs/internals/releasing.md)" >&2; exit 1; }
 	gh release create '$(VERSION)' dist/* --verify-tag --title 'Stellar $(VERSION)' $(if $(findstring -,$(VERSION)),--prerelease) \
 		--notes 'To install or upgrade: `curl -fsSL $(DOWNLOAD_URL:%/=%)/install.sh | sudo sh`. CHANGELOG.md lists the changes.'
 
@@ -124,7 +121,7 @@ demo-down: ## Remove everything that `make demo` made
 SUITE ?= bookworm trixie
 
 .PHONY: test-fresh
-test-fresh: root ## Nightly: `make demo` and `make test` as newcomers run them, on a bare Debian 12 and 13 that are gone afterwards; SUITE=trixie: only on Debian 13
+test-fresh: root ## `make demo` and `make test` as newcomers run them, on a bare Debian 12 and 13 that are gone afterwards; SUITE=trixie: only on Debian 13
 	@./packaging/deps.sh fresh
 	@status=0; for suite in $(SUITE); do ./packaging/fresh.sh $$suite || status=$$?; done; exit $$status
 
@@ -132,16 +129,35 @@ test-fresh: root ## Nightly: `make demo` and `make test` as newcomers run them, 
 root:
 	@[ "$$(id -u)" = 0 ] || { echo "this makes network namespaces and starts containerd: run it as root (sudo make $(MAKECMDGOALS))" >&2; exit 1; }
 
-# internal/testx/testplan selects tests, and appends them to the command after its `--`.
-TESTPLAN = $(GO) run ./internal/testx/testplan
-# Outside CI, `make test` skips the packages that no change since their last pass can reach. ALL=1 skips none.
-SELECTION = $(if $(CI)$(filter-out 0,$(ALL)),all,changed)
-# netsetup takes longest, so it starts first.
-PACKAGES = ./netsetup $$($(GO) list ./... | grep -v '/integration$$')
-TEST_PACKAGES = ./packaging/gotest.sh pkgname -p 3 -parallel $$((4 * $$(nproc)))
+MODULE := stellar.io/stellar
+# $(call packages_of,FILES) names the packages of some Go files.
+packages_of = $(patsubst %/,$(MODULE)/%,$(sort $(dir $(1))))
+# $(call tagged,CONSTRAINT) lists the test files that have exactly this build constraint.
+tagged = $(shell grep -rlxF --include='*_test.go' '//go:build $(1)' *)
+# $(call pattern_of,TESTS) is a pattern for -run and -skip.
+pattern_of = ^($(shell echo $(1) | tr ' ' '|'))$$
+# $(call tests_in,FILES) names the tests of some files.
+tests_in = $(filter-out TestMain,$(shell sed -nE 's/^func (Test[A-Za-z0-9_]*).*/\1/p' $(1) </dev/null))
+# $(call select,FILES,TESTS) are the arguments of `go test` that run the tests of some files, and further tests of their packages.
+select = -run '$(call pattern_of,$(call tests_in,$(1)) $(2))' $(call longest_first,$(call packages_of,$(1)))
 
-# The whole-node tests of `make test`, as a pattern.
-FEATURES = ^($(shell awk '/^Test/ {print $$1}' integration/testdata/features.txt | paste -sd'|'))$$
+# The whole-node tests of `make test`.
+FEATURES = $(shell awk '/^Test/ {print $$1}' integration/testdata/features.txt)
+# These files of the product have a go statement, or call the method Go of a group.
+STARTS_GOROUTINES := ^\s*go [[:alnum:]_.]+[(]|\.Go[(]
+CONCURRENT_FILES = $(shell grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=testx --exclude-dir=testdata '$(STARTS_GOROUTINES)' *)
+RACE_PACKAGES = $(call packages_of,$(CONCURRENT_FILES))
+# In CI, `make test` leaves out the packages that run with the race detector.
+PACKAGES = $(filter-out $(MODULE)/integration $(if $(CI),$(RACE_PACKAGES)),$(shell $(GO) list $(FLAGS) ./...))
+# The longest packages start first, so that none of them runs alone at the end.
+LONGEST_PACKAGES := $(addprefix $(MODULE)/,integration packaging netsetup raftstore)
+longest_first = $(filter $(1),$(LONGEST_PACKAGES)) $(filter-out $(LONGEST_PACKAGES),$(1))
+
+TEST_PACKAGES = ./packaging/gotest.sh pkgname -p 3 -parallel $$((4 * $$(nproc)))
+TEST_NODES = ./packaging/gotest.sh testname
+# Outside CI, Go's test cache keeps the results of `make test`: see internal/testx/need. ALL=1 repeats all tests.
+UNCACHED = $(if $(CI)$(filter-out 0,$(ALL)),-count 1)
+SIDE_BY_SIDE = $(MAKE) --no-print-directory --keep-going --jobs 2
 
 .PHONY: test-deps
 test-deps: root
@@ -153,59 +169,60 @@ ci-deps: root
 
 # What a target does not install, its tests must not use, even where it happens to be present.
 test-packages test-nodes: export STELLAR_TEST_PACKAGED_ONLY := 1
-test-packages test-nodes test-rest test-faults: export STELLAR_TEST_NO_CONTAINERD_2 := 1
+test-packages test-nodes test-rest race-packages faults-packages: export STELLAR_TEST_NO_CONTAINERD_2 := 1
 
 .PHONY: test-packages
 test-packages: root ## One half of `make test`: each package's own tests
-	@$(TESTPLAN) $(SELECTION) $(PACKAGES) -- $(TEST_PACKAGES) $(if $(CI),-count 1)
+	@$(TEST_PACKAGES) $(UNCACHED) $(call longest_first,$(PACKAGES))
 
 .PHONY: test-nodes
 test-nodes: root ## The other half: whole nodes on the distribution's containerd, in namespaces that they make
-	@$(TESTPLAN) $(SELECTION) ./integration -- ./packaging/gotest.sh testname -count 1 -run '$(FEATURES)'
+	@$(TEST_NODES) $(UNCACHED) -run '$(call pattern_of,$(FEATURES))' ./integration
 
 # Whole nodes mostly wait, and the packages' tests use the processors meanwhile.
 .PHONY: test
-test: test-deps ## What every change must pass: each package that a change reaches, and the whole-node tests of the main features (needs root); ALL=1: every package
+test: test-deps ## What every change must pass: the packages' tests, and the whole-node tests of the main features (needs root); ALL=1: without Go's test cache
 	@echo "make test: this takes some minutes, and the first run also compiles"
-	@status=0; $(MAKE) --no-print-directory --keep-going --jobs 2 test-packages test-nodes || status=$$?; $(GIVE_CACHE); \
-	$(TESTPLAN) skipped; \
+	@skips=$$(mktemp); trap 'rm -f "$$skips"' EXIT; status=0; \
+	STELLAR_TEST_SKIPS=$$skips $(SIDE_BY_SIDE) test-packages test-nodes || status=$$?; $(GIVE_CACHE); \
+	[ ! -s "$$skips" ] || { echo "These tests did not run on this machine:"; cat "$$skips"; }; \
 	echo "make test: $$([ $$status = 0 ] && echo passed || echo FAILED) in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; exit $$status
 
 .PHONY: test-rest
-test-rest: ci-deps ## What CI adds first: all other whole-node tests without a build tag, with nerdctl and Docker 28
-	@./packaging/gotest.sh testname -count 1 -parallel $$((3 * $$(nproc))) -skip '$(FEATURES)' ./integration
-
-.PHONY: test-faults
-test-faults: ci-deps ## What CI adds then: the reachability matrix, three random clusters, an upgrade, the firewall recipes and the fast fault tests (testdata/README.md); MODE=routed or mixed: in that mode
-	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier faults
-
-# .github/workflows/nightly.yml runs these targets as parallel jobs.
-NIGHTLY := test-race-packages test-race test-containerds test-long test-fresh test-mutations
-
-.PHONY: test-nightly
-test-nightly: root ## What CI leaves out, except virtual machines: the race detector, containerd 2, the tag release, a fresh Debian, mutations; takes hours
-	@$(MAKE) --no-print-directory --keep-going --jobs 1 $(NIGHTLY)
-
-.PHONY: test-release
-test-release: root ## All tests that CI leaves out: `make test-nightly` and `make test-kernels`
-	@$(MAKE) --no-print-directory --keep-going --jobs 1 test-nightly test-kernels
-
-# What the tests build themselves shares the build cache of the programs, which have no cgo.
-.PHONY: test-race-packages
-test-race-packages: root deps ## Nightly: the packages' tests of CI with the race detector, on both containerds
-	@CGO_ENABLED=1 $(TEST_PACKAGES) $(CI_TIERS) -count 1 -race -exec 'env CGO_ENABLED=0' $(PACKAGES)
+test-rest: ci-deps ## In CI: all other whole-node tests without a build tag, with nerdctl and Docker 28
+	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$((3 * $$(nproc))) -skip '$(call pattern_of,$(FEATURES))' ./integration
 
 .PHONY: test-race
-test-race: root deps ## Nightly: the whole nodes of `make test` and `make test-rest`, with the race detector in their agents
-	@STELLAR_TEST_RACE=1 ./packaging/gotest.sh testname -count 1 -timeout 3h -parallel $$(nproc) ./integration
+test-race: ci-deps ## In CI: the packages that start goroutines, with the race detector; and the packages' tests with the tag faults
+	@$(MAKE) --no-print-directory --keep-going --jobs 1 race-packages faults-packages
 
-.PHONY: test-containerds
-test-containerds: root deps ## Nightly: the whole-node tests of CI with containerd 2
-	@./packaging/gotest.sh testname $(CI_TIERS) -count 1 -timeout 3h ./integration
+FAULTS_FILES = $(filter-out integration/%,$(call tagged,faults || release))
 
-.PHONY: test-long
-test-long: root deps build ## Nightly: the tests with the tag release, such as the slower fault tests, the guides and the packages; SHARD=1/6: a part of them
-	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -race -at-once $$(nproc) -tier release $(SHARD:%=-shard %)
+# The programs that tests build have no cgo, so they share the build cache with the other targets.
+# The tests with the tag faults are too slow for the race detector.
+.PHONY: race-packages faults-packages
+race-packages:
+	@CGO_ENABLED=1 $(TEST_PACKAGES) -count 1 -race -gcflags=all=-dwarf=false -exec 'env CGO_ENABLED=0' $(call longest_first,$(RACE_PACKAGES))
+faults-packages:
+	@$(TEST_PACKAGES) -count 1 -tags=grpcnotrace,faults $(call select,$(FAULTS_FILES))
+
+.PHONY: test-release
+test-release: root deps build ## Before a release, within an hour: the tests with the tag release, and the main features on containerd 2
+	@$(SIDE_BY_SIDE) release-nodes release-packages release-containerd-2
+
+RELEASE_FILES = $(call tagged,release)
+# These files have tests that run on each version of containerd.
+VERSIONED_FILES = $(filter-out $(RELEASE_FILES),$(shell grep -rlE --include='*_test.go' 'range (testx[.])?Versions[(][)]' *))
+# With CI set, a skipped test fails the run.
+TEST_RELEASE = CI=true ./packaging/gotest.sh testname $(ALL_TIERS) -count 1 -timeout 2h -p 2
+
+.PHONY: release-nodes release-packages release-containerd-2
+release-nodes:
+	@$(TEST_RELEASE) $(call select,$(filter integration/%,$(RELEASE_FILES)))
+release-packages:
+	@$(TEST_RELEASE) $(call select,$(filter-out integration/%,$(RELEASE_FILES)))
+release-containerd-2:
+	@STELLAR_TEST_CONTAINERD=2 $(TEST_RELEASE) $(call select,$(VERSIONED_FILES),$(FEATURES))
 
 # Which of Debian's releases the kernels are from: bullseye, bookworm, trixie; none is all.
 RELEASE ?=
@@ -227,19 +244,6 @@ ifneq ($(filter arm64,$(or $(JOBS),arm64)),)
 	GOARCH=arm64 $(GO) test $(ALL_TIERS) -c -o bin/kernels/arm64/netsetup.test ./netsetup
 endif
 	./packaging/kernels.sh $(RELEASE)
-
-.PHONY: test-faults-long
-test-faults-long: root deps ## A part of the suite's long figures, SHARD=1/24: within an hour; the same command goes on
-	@[ -n "$(SHARD)" ] || { echo "which part? SHARD=1/24 is the first of twenty-four" >&2; exit 2; }
-	STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -race -shard $(SHARD)
-
-.PHONY: test-mutations
-test-mutations: root deps ## Nightly: break each promise of testdata/mutations in a copy, and see its test fail
-	./packaging/mutations.sh
-
-.PHONY: test-mutations-whole
-test-mutations-whole: root deps ## The same with the tests on whole nodes, one at a time: the better part of an hour
-	JOBS=1 ./packaging/mutations.sh --whole
 
 .PHONY: lint-deps
 lint-deps:

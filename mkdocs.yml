@@ -70,6 +70,9 @@ nav:
           - The code of each feature: internals/code.md
           - Authorization between nodes: internals/authorization.md
           - Dependencies: internals/dependencies.md
+      - Development:
+          - Adding to Stellar: internals/extending.md
+          - Releasing: internals/releasing.md
       - Mechanisms:
           - Attaching containers: internals/containers.md
           - Placement and Docker's networks: internals/projects.md

@@ -201,6 +201,8 @@ func startNode(t testing.TB, o nodeOptions) *node {
 func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 	t.Helper()
 	need.Programs(t, "ping", "iptables", "conntrack", "hostname")
+	need.Checkout(t) // TestMain has built the programs.
+	o.version = cmp.Or(o.version, testx.DefaultVersion())
 	dir, err := os.MkdirTemp("", "stl") // short: it holds a socket
 	if err != nil {
 		t.Fatal(err)

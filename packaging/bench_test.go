@@ -13,7 +13,8 @@ import (
 // TestBenchTargetsVerdict: `make bench-targets` passes only if every target was measured and met.
 func TestBenchTargetsVerdict(t *testing.T) {
 	t.Parallel()
-	need.Programs(t, "make", "go")
+	need.Programs(t, "make")
+	need.Checkout(t)
 	makefile, err := filepath.Abs("../Makefile")
 	if err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/internal/testx/tiers"
 )
 
 // built is the package of this checkout under two versions, made once.
@@ -47,7 +47,7 @@ func build(checkout, out, version string, env []string) (string, error) {
 		return "", err
 	}
 	// The stamp of the checkout's commit would be all that differs outside one.
-	_, err := run(checkout, append(env, "CGO_ENABLED=0"), "go", "build", "-tags="+tiers.BuildTags, "-trimpath", "-buildvcs=false",
+	_, err := run(checkout, append(env, "CGO_ENABLED=0"), "go", "build", "-tags="+testx.BuildTags, "-trimpath", "-buildvcs=false",
 		"-ldflags=-s -w -X main.version="+version, "-o", out+"/", "./cmd/...")
 	if err != nil {
 		return "", err

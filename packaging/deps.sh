@@ -3,7 +3,7 @@
 # says so. What is there already is left alone; a second run does nothing.
 #   deps.sh          what any test needs, with a build of containerd 2
 #   deps.sh test     what `make test` needs: Debian's packages and Traefik
-#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds nerdctl and CNI's plugins, unpacks containerd 1.7 and Docker 28, and loads kernel modules
+#   deps.sh ci       what `make test-rest` and `make test-race` need; builds nerdctl and CNI's plugins, unpacks containerd 1.7 and Docker 28, and loads kernel modules
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh fresh    what creates a fresh Debian for `make test-fresh`
@@ -117,7 +117,7 @@ fi
 
 # So that no distribution's older CNI plugins are what ours are compared with.
 ./internal/testx/build-cni.sh .cache/cni-1.9.1
-# The nightly tests and the benchmarks also run on a containerd 2.x, which Debian 12 lacks.
+# `make test-release` and the benchmarks also run on a containerd 2.x, which Debian 12 lacks.
 [ "$what" = ci ] || ./internal/testx/build-containerd.sh .cache/containerd-2.4.2
 ./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
 ./internal/testx/unpack-docker-new.sh .cache/newdocker

@@ -9,21 +9,39 @@ cd "$(dirname "$0")/.."
 umask 022
 format=$1
 shift
-# internal/testx/testplan names the file for the events, to learn which packages have passed.
-events=${STELLAR_TEST_EVENTS:-$(mktemp)}
-[ -n "${STELLAR_TEST_EVENTS:-}" ] || trap 'rm -f "$events"' EXIT
-# .ci/run names the file of its summary, which repeats the failures at the end of its long output.
-report=${STELLAR_TEST_FAILURES:-}
-unset STELLAR_TEST_EVENTS STELLAR_TEST_FAILURES
+events=$(mktemp)
+trap 'rm -f "$events"' EXIT
+# .ci/run names a file for the failures, and `make test` one for the skipped tests. Both print it at their end.
+failures=${STELLAR_TEST_FAILURES:-} skips=${STELLAR_TEST_SKIPS:-}
+unset STELLAR_TEST_FAILURES STELLAR_TEST_SKIPS
+
+summarize() { gotestsum --format pkgname "$@" --raw-command -- cat "$events" || true; }
 
 # describe_failures prints the name and the first lines of each test that failed or was skipped.
 describe_failures() {
-  gotestsum --format pkgname --raw-command -- cat "$events" | grep -aE -A4 '^(=== (FAIL|SKIP)|WARNING: DATA RACE)' | cut -c1-300 | head -n 60 || true
+  summarize | grep -aE -A4 '^(=== (FAIL|SKIP)|WARNING: DATA RACE)' | cut -c1-300 | head -n 60 || true
+}
+
+# describe_skips prints a line for each skipped test, with the last message that it logged.
+describe_skips() {
+  summarize --hide-summary failed,errors | awk '
+    $1 == "===" && $2 == "SKIP:" { test = $3 " " $4; tests[++count] = test }
+    sub(/^ +[^ ]+\.go:[0-9]+: /, "") { reason[test] = $0 }
+    END { for (i = 1; i <= count; i++) print "  " tests[i] ": " reason[tests[i]] }'
+}
+
+# describe_machine prints what can change a test's result, although Go's test cache does not see it.
+describe_machine() {
+  id -u
+  cat /proc/version
+  # Other distributions have no dpkg, and a new checkout has unpacked nothing.
+  cat /var/lib/dpkg/status 2>/dev/null || true
+  ls -d .cache/*/root 2>/dev/null || true
 }
 
 progress() {
   local what=packages ended='"Package":"[^"]*","Elapsed"'
-  [ "$format" = pkgname ] || what="whole-node tests" ended='"Test":"[^"/]*","Elapsed"'
+  [ "$format" = pkgname ] || what=tests ended='"Test":"[^"/]*","Elapsed"'
   # read waits without a child process that would outlive this script.
   while read -rt 20 || [ $? -gt 128 ]; do
     echo "… $(grep -c "$ended" "$events") $what done after $SECONDS s"
@@ -35,18 +53,20 @@ exec {ticker}> >(progress)
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 # Debian's gotestsum predates build errors in JSON, and would hide them.
 export GODEBUG="gotestjsonbuildtext=1${GODEBUG:+,$GODEBUG}"
-# Keeps tests that need root or a program out of Go's test cache: see internal/testx/need.
-export STELLAR_TEST_RUN=$events
+# internal/testx/need makes this variable a part of the key in Go's test cache.
+STELLAR_TEST_MACHINE=$(describe_machine | sha256sum)
+export STELLAR_TEST_MACHINE
 PATH=$PATH:/usr/sbin:/sbin
 status=0
 gotestsum --format "$format" --jsonfile "$events" -- -vet=off -timeout 45m "$@" {ticker}>&- || status=$?
 echo "slowest tests:"
 sed -nE 's|.*"Package":"[^"]*/([^"/]+)","Test":"([^"/]+)","Elapsed":([0-9]+)[0-9.]*}$|\3 \1.\2|p' "$events" |
   sort -rn | awk 'NR <= 10 {printf "%6d s  %s\n", $1, $2}'
-[ -z "$report" ] || describe_failures >>"$report"
+[ -z "$failures" ] || describe_failures >>"$failures"
+[ -z "$skips" ] || describe_skips >>"$skips"
 [ "$status" = 0 ] || exit "$status"
 
 if [ -n "${CI:-}" ] && grep -q '"Action":"skip".*"Test":' "$events"; then
-  echo "gotest: in CI no test may skip; the reasons are listed above" >&2
+  echo "gotest: no test may skip in this run; the reasons are listed above" >&2
   exit 1
 fi

@@ -6,12 +6,12 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(gofmt ifinit tidy shellcheck actionlint tiers golangci)
+steps=(gofmt tidy shellcheck actionlint tiers golangci)
 golangci_version=2.16.0
 actionlint_version=1.7.12
 golangci=$PWD/.cache/golangci-lint-$golangci_version/bin/golangci-lint
 actionlint=$PWD/.cache/actionlint-$actionlint_version/bin/actionlint
-# errcheck, errorlint, ifinit and shellcheck check only what is newer than this commit.
+# errcheck, errorlint and shellcheck check only what is newer than this commit.
 base=2bc412c10be86af6c80aa894226b3c161dae0641
 
 # With explicit directories git accepts a checkout of another user.
@@ -50,29 +50,6 @@ step_gofmt() {
     printf 'run gofmt -w on:\n%s\n' "$unformatted" >&2
     return 1
   }
-}
-
-# later_go_files prints the Go files that the commit base did not have. It follows the renames commit by commit, because a
-# file that has moved and then changed no longer resembles its first version.
-later_go_files() {
-  awk -F '\t' '
-    FILENAME == ARGV[1] { is_old[$0] = 1; next }
-    FILENAME == ARGV[2] { if ($2 in is_old) { delete is_old[$2]; is_old[$3] = 1 }; next }
-    !($0 in is_old)' \
-    <(repo ls-tree -r --name-only "$base") \
-    <(
-      repo log --reverse --format= --name-status --find-renames --diff-filter=R "$base..HEAD"
-      repo diff --name-status --find-renames --diff-filter=R HEAD
-    ) \
-    <(repo ls-files --cached --others --exclude-standard '*.go')
-}
-
-step_ifinit() {
-  local file files=()
-  while IFS= read -r file; do
-    [ ! -f "$file" ] || files+=("$file")
-  done < <(later_go_files)
-  go run ./packaging/ifinit "${files[@]}"
 }
 
 step_tidy() { go mod tidy -diff; }

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/testx/tiers"
+	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -69,7 +69,7 @@ func TestSandbox(t *testing.T) {
 // under runs tests of whole nodes, their agents under the restrictions.
 func under(t *testing.T, tool, restrictions, pattern string) string {
 	t.Helper()
-	args := []string{"test", "-tags=" + tiers.BuildTags + ",release", "-count=1", "-timeout=20m", "-v", "-run", pattern}
+	args := []string{"test", "-tags=" + testx.BuildTags + ",release", "-count=1", "-timeout=20m", "-v", "-run", pattern}
 	cmd := exec.Command("go", append(args, "./integration")...)
 	cmd.Dir, cmd.Env = "..", append(os.Environ(), fmt.Sprintf("STELLAR_AGENT_THROUGH=%s run %s {}", tool, restrictions))
 	out, err := cmd.CombinedOutput()

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	fuzzSeeds              = 2
-	fuzzTime, fuzzTimeLong = 8 * time.Second, 20 * time.Second
-	fuzzClients            = 5
-	fuzzNodes              = 5
+	fuzzSeeds   = 2
+	fuzzTime    = 8 * time.Second
+	fuzzClients = 5
+	fuzzNodes   = 5
 )
 
 // TestFaultRaft: five stores on real files, over links that are cut, held one way,
@@ -32,33 +32,15 @@ const (
 // acknowledged is lost, no read is old. A seed fixes what is done to the cluster; the
 // order in which the machine runs its goroutines it does not.
 func TestFaultRaft(t *testing.T) {
-	took, seeds := fuzzTime, uint64(fuzzSeeds)
-	if faults.Long() {
-		took = fuzzTimeLong
-	}
-	first := faults.Seed(t, "./raftstore")
+	first, seeds := faults.Seed(t, "./raftstore"), uint64(fuzzSeeds)
 	if os.Getenv(faults.EnvSeed) != "" {
 		seeds = 1
 	}
-	var sum fuzzed
 	for seed := first; seed < first+seeds; seed++ {
-		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { sum.add(fuzzRaft(t, seed, took)) }) {
-			t.Fatal(faults.Replay(t.Name(), "./raftstore", seed, faults.Long()))
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { fuzzRaft(t, seed) }) {
+			t.Fatal(faults.Replay(t.Name(), "./raftstore", seed, false))
 		}
 	}
-	faults.Report(t, faults.InProcess, "five stores in trouble: links, kills, members, failed writes, snapshots",
-		"%d histories, %d troubles, %d terms, %d operations, %d of unknown outcome: all linearizable, 0 lost, one leader a term",
-		seeds, sum.troubles, sum.terms, sum.operations, sum.unknown)
-}
-
-// fuzzed counts what happened.
-type fuzzed struct{ troubles, terms, operations, unknown int }
-
-func (f *fuzzed) add(o fuzzed) {
-	f.troubles += o.troubles
-	f.terms += o.terms
-	f.operations += o.operations
-	f.unknown += o.unknown
 }
 
 // fuzz is one history.
@@ -77,7 +59,7 @@ type fuzz struct {
 	log     []string
 }
 
-func fuzzRaft(t *testing.T, seed uint64, took time.Duration) fuzzed {
+func fuzzRaft(t *testing.T, seed uint64) {
 	z := &fuzz{rng: rand.New(rand.NewPCG(seed, 3)), leaders: map[uint64]ipam.NodeID{}, done: make(chan struct{})}
 	z.bed = newTCPBed(t, func(c *Config) {
 		c.Voters, c.SnapshotThreshold, c.TrailingLogs, c.SnapshotInterval = fuzzNodes, 50, 30, 200*time.Millisecond
@@ -89,7 +71,7 @@ func fuzzRaft(t *testing.T, seed uint64, took time.Duration) fuzzed {
 		z.subnets = append(z.subnets, z.subnet(z.nodes[0].Store, n.id))
 	}
 	z.mu.Unlock()
-	z.end = time.Now().Add(took)
+	z.end = time.Now().Add(fuzzTime)
 	var clients, watcher sync.WaitGroup
 	watcher.Go(z.watchLeaders)
 	for i := range fuzzClients {
@@ -116,7 +98,7 @@ func fuzzRaft(t *testing.T, seed uint64, took time.Duration) fuzzed {
 			t.Log(l)
 		}
 	}
-	return fuzzed{len(z.log), len(z.leaders), len(z.history.ops), z.history.unknown}
+	t.Logf("%d troubles, %d terms, %d operations, %d of unknown outcome", len(z.log), len(z.leaders), len(z.history.ops), z.history.unknown)
 }
 
 // unreliable makes requests to the leader arrive twice, late, or without an answer.

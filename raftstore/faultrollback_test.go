@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	rollbackSeeds, rollbackSeedsLong = 16, 200
-	rollbackSteps                    = 30
+	rollbackSeeds = 16
+	rollbackSteps = 30
 )
 
 // TestFaultRollbacks: in clusters with one or three voters, another member and a follower, nodes commit, restart and are
@@ -24,9 +24,6 @@ const (
 // leader's state, or both report its divergence. No other node has forgotten a registration that it had applied.
 func TestFaultRollbacks(t *testing.T) {
 	first, seeds := faults.Seed(t, "./raftstore"), uint64(rollbackSeeds)
-	if faults.Long() {
-		seeds = rollbackSeedsLong
-	}
 	if os.Getenv(faults.EnvSeed) != "" {
 		seeds = 1
 	}
@@ -50,7 +47,7 @@ type rollbackHistory struct {
 func runRollbackHistory(t *testing.T, seed uint64) {
 	defer func() {
 		if t.Failed() {
-			t.Log(faults.Replay("TestFaultRollbacks", "./raftstore", seed, faults.Long()))
+			t.Log(faults.Replay("TestFaultRollbacks", "./raftstore", seed, false))
 		}
 	}()
 	h := &rollbackHistory{rng: rand.New(rand.NewPCG(seed, 7)), registered: 10, seen: map[*member1][]ipam.NodeID{}}

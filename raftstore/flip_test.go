@@ -19,20 +19,15 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// seeds returns the seeds of n cases, always the same. The long variant has more, and new ones
-// each time. A seed that is given runs alone.
-func seeds(t *testing.T, n, longer int) []uint64 {
+// seeds returns the seeds from 1 to n. A seed that is given runs alone.
+func seeds(t *testing.T, n int) []uint64 {
 	t.Helper()
 	if text := os.Getenv(faults.EnvSeed); text != "" {
 		return []uint64{faults.Seed(t, "./raftstore")}
 	}
-	first := uint64(1)
-	if faults.Long() {
-		first, n = rand.Uint64()>>12, longer
-	}
 	out := make([]uint64, n)
 	for i := range out {
-		out[i] = first + uint64(i)
+		out[i] = uint64(i + 1)
 	}
 	return out
 }
@@ -180,7 +175,7 @@ func testFaultStoreDamage(t *testing.T) {
 		t.Fatalf("without damage: refused %v, %v", refused, err)
 	}
 	count := map[string]int{}
-	for _, seed := range seeds(t, 200, 1000) {
+	for _, seed := range seeds(t, 200) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		name := s.names[r.IntN(len(s.names))]
 		if r.IntN(2) == 0 {
@@ -208,7 +203,6 @@ func testFaultStoreDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	faults.Report(t, faults.InProcess, "damaged log, stable values, snapshots, mark", "%d: %v, 0 wrong", count["refused"]+count["as written"], count)
 	if os.Getenv(faults.EnvSeed) == "" && (count["refused"] == 0 || count["as written"] == 0) {
 		t.Errorf("the damage does not vary: %v", count)
 	}

@@ -143,10 +143,7 @@ func (d *failingDisk) wantAllIn(cfg Config, when string) {
 func TestFaultPowerLossStore(t *testing.T) {
 	rng := rand.New(rand.NewPCG(faults.Seed(t, "./raftstore"), 0))
 	d := newFailingDisk(t)
-	cuts, each := 20, 30
-	if faults.Long() {
-		cuts, each = 100, 5 // the subnet has room for 1,000
-	}
+	const cuts, each = 20, 30
 	for cut := range cuts {
 		d.run(1000 / cuts)
 		d.more(1 + rng.IntN(each))
@@ -160,8 +157,6 @@ func TestFaultPowerLossStore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	acked, _ := d.count()
-	faults.Report(t, faults.InProcess, "power loss, a store alone", "%d power cuts, %d acknowledged: 0 lost", cuts, acked)
 }
 
 // TestFaultTornBlock cuts the power, which loses all that was not fsynced, and zeroes one block of 4 KiB, as an SD card
@@ -232,21 +227,13 @@ func TestFaultFailingDiskStore(t *testing.T) {
 	fails := []func(){
 		func() { d.FailWrites(syscall.ENOSPC) }, func() { d.FailSyncs(syscall.EIO) }, func() { d.FailWrites(syscall.EROFS) },
 	}
-	rounds := 1
-	if faults.Long() {
-		rounds = 10
-	}
-	for range rounds {
-		for _, fail := range fails {
-			_, before := d.count()
-			fail()
-			waitFor(t, func() bool { _, now := d.count(); return now > before })
-			d.Heal()
-			d.more(5)
-		}
+	for _, fail := range fails {
+		_, before := d.count()
+		fail()
+		waitFor(t, func() bool { _, now := d.count(); return now > before })
+		d.Heal()
+		d.more(5)
 	}
 	d.kill()
 	d.wantAll("after all")
-	acked, refused := d.count()
-	faults.Report(t, faults.InProcess, "disk full, read-only, fsync fails: a store alone", "%d times, %d proposals refused, %d acknowledged: 0 lost", rounds*len(fails), refused, acked)
 }

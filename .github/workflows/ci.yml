@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [lint, test, test-rest, test-faults]
+        stage: [lint, test, test-rest, test-race]
     env:
       CACHES: GOCACHE,GOMODCACHE,GOLANGCI_LINT_CACHE
     steps:

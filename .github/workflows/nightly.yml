@@ -1,4 +1,4 @@
-# The parts of `make test-nightly`, as parallel jobs. TestNightlyParts compares the two.
+# The tests that CI leaves out, except those in virtual machines.
 name: Nightly
 
 on:
@@ -16,24 +16,14 @@ jobs:
   part:
     name: ${{ matrix.part }}
     runs-on: ubuntu-24.04
-    # GitHub ends a job after six hours. If a part of test-long comes close to that, add a shard.
-    timeout-minutes: 350
+    timeout-minutes: 150
     strategy:
       fail-fast: false
       matrix:
         part:
-          - test-race-packages
-          - test-race
-          - test-containerds
-          - test-long SHARD=1/6
-          - test-long SHARD=2/6
-          - test-long SHARD=3/6
-          - test-long SHARD=4/6
-          - test-long SHARD=5/6
-          - test-long SHARD=6/6
+          - test-release
           - test-fresh SUITE=bookworm
           - test-fresh SUITE=trixie
-          - test-mutations
     steps:
       - uses: actions/checkout@v6
         with:

@@ -1,4 +1,4 @@
-# Publishes a tag as a release (CONTRIBUTING.md, "Releasing").
+# Publishes a tag as a release (docs/internals/releasing.md).
 name: Release
 
 on:

@@ -21,6 +21,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -106,6 +107,7 @@ var web = api.ContainerRef{Namespace: "default", Container: "web"}
 
 func newBed(t *testing.T, config string) *bed {
 	t.Helper()
+	need.Checkout(t)                      // TestMain has built the program.
 	dir, err := os.MkdirTemp("", "srunc") // short: it holds a socket
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/internal/runtime/cniinstall"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 const opt, debian = "opt/cni/bin", "usr/lib/cni"
@@ -17,6 +18,7 @@ const opt, debian = "opt/cni/bin", "usr/lib/cni"
 // cniMachine is a root directory with plugins of others in some folders.
 func cniMachine(t *testing.T, plugins map[string][]string) cniinstall.Config {
 	t.Helper()
+	need.Checkout(t)
 	built, err := builtPlugins()
 	if err != nil {
 		t.Fatal(err)

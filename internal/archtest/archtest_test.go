@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/internal/testx/tiers"
 )
 
 const module = "stellar.io/stellar"
@@ -24,8 +24,8 @@ type pkg struct {
 
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	need.Programs(t, "go")
-	cmd := exec.Command("go", "list", "-tags", tiers.BuildTags, "-json=ImportPath,Name,Doc,Imports,Deps,GoFiles", module+"/...")
+	need.Checkout(t)
+	cmd := exec.Command("go", "list", "-tags", testx.BuildTags, "-json=ImportPath,Name,Doc,Imports,Deps,GoFiles", module+"/...")
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -60,8 +60,7 @@ func TestRequiredLibraries(t *testing.T) {
 	for _, p := range packages(t) {
 		imports[strings.TrimPrefix(p.ImportPath, module+"/")] = p.Imports
 	}
-	need.Programs(t, "go")
-	out, err := exec.Command("go", "list", "-tags", tiers.BuildTags, "-deps", module+"/cmd/stellar").Output()
+	out, err := exec.Command("go", "list", "-tags", testx.BuildTags, "-deps", module+"/cmd/stellar").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +80,7 @@ func TestRequiredLibraries(t *testing.T) {
 // TestDependenciesAreExplained: every direct requirement has its line in
 // docs/internals/dependencies.md.
 func TestDependenciesAreExplained(t *testing.T) {
-	need.Programs(t, "go")
+	need.Checkout(t)
 	out, err := exec.Command("go", "list", "-m", "-f", "{{if not (or .Indirect .Main)}}{{.Path}}{{end}}", "all").Output()
 	if err != nil {
 		t.Fatal(err)

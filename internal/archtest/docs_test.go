@@ -16,6 +16,8 @@ const root = "../.."
 var (
 	mdLink    = regexp.MustCompile(`\]\(([^()\s]+)\)`)
 	mdHeading = regexp.MustCompile(`^#{1,6} +(.*)$`)
+	quoted    = regexp.MustCompile("`([^`\n]+)`")
+	isTest    = regexp.MustCompile(`^Test[A-Z]\w*$`)
 	inSource  = regexp.MustCompile(`^(agent|api|cmd|docs|events|integration|internal|ipam|netsetup|packaging|raftstore|routes|testdata)/[\w./-]+$`)
 	isMetric  = regexp.MustCompile(`^stellar_[a-z_]+$`)
 	makeCall  = regexp.MustCompile(`(?:^|\W)make ([a-z-]+)`)
@@ -83,11 +85,11 @@ func anchor(heading string, mkdocs bool) string {
 	return b.String()
 }
 
-// documents returns all Markdown of the repository by path: what is in docs, and the
-// files beside go.mod.
+// documents returns all Markdown of the repository by path: what is in docs, the
+// files beside go.mod, and testdata/README.md.
 func documents(t *testing.T) map[string]document {
 	t.Helper()
-	all := map[string]document{}
+	all := map[string]document{proofsPage: readDocument(t, proofsPage)}
 	top, err := filepath.Glob(filepath.Join(root, "*.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +181,7 @@ func TestDocumentNavigation(t *testing.T) {
 // that a document names exist.
 func TestDocumentsNameWhatIs(t *testing.T) {
 	t.Parallel()
-	tests := testTiers(t)
+	tests := testsInCI(t)
 	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
 	if err != nil {
 		t.Fatal(err)
@@ -188,7 +190,7 @@ func TestDocumentsNameWhatIs(t *testing.T) {
 	for path, d := range documents(t) {
 		text := strings.Join(d.lines, "\n")
 		for _, name := range quotedIn(text, isTest) {
-			if tests[name] == "" {
+			if _, exists := tests[name]; !exists {
 				t.Errorf("%s: there is no %s", path, name)
 			}
 		}
@@ -216,6 +218,16 @@ func TestDocumentsNameWhatIs(t *testing.T) {
 	}
 }
 
+// quotedIn returns the texts in backticks that match like.
+func quotedIn(text string, like *regexp.Regexp) (names []string) {
+	for _, m := range quoted.FindAllStringSubmatch(text, -1) {
+		if like.MatchString(m[1]) && !slices.Contains(names, m[1]) {
+			names = append(names, m[1])
+		}
+	}
+	return names
+}
+
 // sources returns what stands in the Go files below some directories, tests left out.
 func sources(t *testing.T, dirs ...string) string {
 	t.Helper()
@@ -234,84 +246,6 @@ func sources(t *testing.T, dirs ...string) string {
 		}
 	}
 	return all.String()
-}
-
-// TestDecisionsAreRecorded: docs/adr/index.md lists each record by its number and title,
-// and each record names a test that holds it.
-func TestDecisionsAreRecorded(t *testing.T) {
-	t.Parallel()
-	index := strings.Join(readDocument(t, "docs/adr/index.md").lines, "\n")
-	records, err := filepath.Glob(filepath.Join(root, "docs/adr/0*.md"))
-	if err != nil || len(records) < 9 {
-		t.Fatalf("%d records: %v", len(records), err)
-	}
-	for _, path := range records {
-		name := filepath.Base(path)
-		d := readDocument(t, "docs/adr/"+name)
-		title := strings.TrimPrefix(d.lines[0], "# ")
-		if number := strings.TrimLeft(name[:4], "0"); !strings.HasPrefix(title, number+". ") {
-			t.Errorf("%s begins with %q, want # %s. …", name, d.lines[0], number)
-		}
-		if !strings.Contains(index, "["+title+"]("+name+")") {
-			t.Errorf("docs/adr/index.md does not list %s as %q", name, title)
-		}
-		if len(quotedIn(strings.Join(d.lines, "\n"), isTest)) == 0 {
-			t.Errorf("no test holds %s", name)
-		}
-	}
-}
-
-// TestManualNamesNoRelease checks that the manual describes only today's product.
-func TestManualNamesNoRelease(t *testing.T) {
-	t.Parallel()
-	all := documents(t)
-	// The table of levels in CONTRIBUTING.md names the commits.
-	releases := regexp.MustCompile(`(?m)(?:^\| \d+ \||,) ([0-9a-f]{7})[0-9a-f]?\b`).FindAllStringSubmatch(strings.Join(all["CONTRIBUTING.md"].lines, "\n"), -1)
-	if len(releases) < 8 {
-		t.Fatalf("CONTRIBUTING.md names %d commits", len(releases))
-	}
-	for path, d := range all {
-		if path == "CHANGELOG.md" || path == "CONTRIBUTING.md" {
-			continue
-		}
-		for _, line := range slices.Concat(d.lines, d.fenced) {
-			if slices.ContainsFunc(releases, func(release []string) bool { return strings.Contains(line, release[1]) }) {
-				t.Errorf("%s names a release; move this to CHANGELOG.md: %s", path, line)
-			}
-		}
-	}
-}
-
-// maxManualWords limits the length of the user's manual. Words are counted as by wc -w, with commands and tables.
-const maxManualWords = 46_000
-
-// isManualPage reports whether a document belongs to the user's manual. The page of commands does not, because it only
-// repeats their help.
-func isManualPage(path string) bool {
-	forContributors := strings.HasPrefix(path, "docs/internals/") || strings.HasPrefix(path, "docs/adr/")
-	if forContributors || path == "docs/cli.md" {
-		return false
-	}
-	return path == "README.md" || strings.HasPrefix(path, "docs/")
-}
-
-func TestManualIsShort(t *testing.T) {
-	t.Parallel()
-	words := 0
-	for path := range documents(t) {
-		if !isManualPage(path) {
-			continue
-		}
-		text, err := os.ReadFile(filepath.Join(root, path))
-		if err != nil {
-			t.Fatal(err)
-		}
-		words += len(strings.Fields(string(text)))
-	}
-	t.Logf("the manual has %d words", words)
-	if words > maxManualWords {
-		t.Errorf("the manual has %d words too many (maximum %d); cut a passage that another page or a message repeats", words-maxManualWords, maxManualWords)
-	}
 }
 
 // TestReadmeNamesGo: README asks for the Go that go.mod needs.

@@ -9,13 +9,15 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/testx/tiers"
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestReleasedExamplesCompile compiles the examples that docs/programming.md has named in the last release, unchanged,
 // against today's packages.
 func TestReleasedExamplesCompile(t *testing.T) {
 	t.Parallel()
+	need.Checkout(t)
 	const release = "17c3baa8"
 	top, err := filepath.Abs(root)
 	if err != nil {
@@ -50,7 +52,7 @@ func TestReleasedExamplesCompile(t *testing.T) {
 	if err := os.WriteFile(overlayFile, overlay, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"build", "-C", top, "-buildvcs=false", "-trimpath", "-tags", tiers.BuildTags, "-overlay", overlayFile}
+	args := []string{"build", "-C", top, "-buildvcs=false", "-trimpath", "-tags", testx.BuildTags, "-overlay", overlayFile}
 	if out, err := exec.Command("go", append(args, packages...)...).CombinedOutput(); err != nil {
 		t.Errorf("the examples of %s do not compile: %v\n%s", release, err, out)
 	}

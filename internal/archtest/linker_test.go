@@ -7,15 +7,15 @@ import (
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/internal/testx/tiers"
 )
 
 // TestLinkerDropsUnusedMethods checks that nothing in the program looks up a method by a computed
 // name, as text/template does. One such call makes the linker keep every exported method, which
 // enlarges the program by a fifth and with it the agent's resident memory.
 func TestLinkerDropsUnusedMethods(t *testing.T) {
-	need.Programs(t, "go")
+	need.Checkout(t)
 	out := linkerCallGraph(t, module+"/cmd/stellar")
 	// Each line is one edge, "caller -> callee", in the order in which the linker found them.
 	if !strings.Contains(out, " -> main.main\n") {
@@ -32,7 +32,7 @@ func TestLinkerDropsUnusedMethods(t *testing.T) {
 // itself: `go build` would cache that output, and print it whenever the program is up to date.
 func linkerCallGraph(t *testing.T, program string) string {
 	t.Helper()
-	list := exec.Command("go", "list", "-tags", tiers.BuildTags, "-trimpath", "-buildvcs=false", "-export", "-deps",
+	list := exec.Command("go", "list", "-tags", testx.BuildTags, "-trimpath", "-buildvcs=false", "-export", "-deps",
 		"-f", "{{if .Export}}packagefile {{.ImportPath}}={{.Export}}{{end}}", program)
 	list.Env = append(os.Environ(), "CGO_ENABLED=0")
 	var problems strings.Builder

@@ -54,7 +54,7 @@ func cached(t TB, env, path string) string {
 	if set := os.Getenv(env); set != "" {
 		return set
 	}
-	root, err := moduleRoot()
+	root, err := need.ModuleRoot()
 	if err != nil {
 		t.Fatalf("%v", err)
 	}

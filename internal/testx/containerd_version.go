@@ -1,6 +1,7 @@
 package testx
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -23,18 +24,24 @@ const (
 )
 
 const (
-	envV2  = "STELLAR_CONTAINERD_V2"
-	dirV2  = ".cache/containerd-2.4.2"
-	dirV17 = ".cache/containerd-1.7/root/usr/bin"
+	envDefault = "STELLAR_TEST_CONTAINERD"
+	envV2      = "STELLAR_CONTAINERD_V2"
+	dirV2      = ".cache/containerd-2.4.2"
+	dirV17     = ".cache/containerd-1.7/root/usr/bin"
 )
 
 // mayUseV2 is false in the targets that CI runs, because they do not build containerd 2.
 func mayUseV2() bool { return os.Getenv(faults.EnvNoContainerd2) == "" }
 
+// DefaultVersion is the containerd of a whole node that asks for none: V1, unless `make test-release` sets
+// STELLAR_TEST_CONTAINERD.
+func DefaultVersion() Version { return cmp.Or(Version(os.Getenv(envDefault)), V1) }
+
 // Versions lists the containerds for tests that run on each: V1, and outside CI's targets also V2.
+// STELLAR_TEST_CONTAINERD selects one of them.
 func Versions() []Version {
-	if !mayUseV2() {
-		return []Version{V1}
+	if !mayUseV2() || os.Getenv(envDefault) != "" {
+		return []Version{DefaultVersion()}
 	}
 	return []Version{V1, V2}
 }
@@ -72,7 +79,7 @@ func findBinaries(v Version) (string, error) {
 	}
 	dir := os.Getenv(envV2)
 	if v != V2 || dir == "" {
-		root, err := moduleRoot()
+		root, err := need.ModuleRoot()
 		if err != nil {
 			return "", err
 		}

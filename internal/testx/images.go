@@ -67,13 +67,17 @@ func Build(dir, name, pkg string) (string, error) {
 	if built := os.Getenv(EnvPrograms); built != "" {
 		return filepath.Join(built, name), nil
 	}
-	root, err := moduleRoot()
+	root, err := need.ModuleRoot()
 	if err != nil {
 		return "", err
 	}
 	out := filepath.Join(dir, name)
 	if LinkShared(name, out) {
 		return out, nil
+	}
+	// Go's test cache does not see the compiler read the sources. These programs import no other package of the checkout.
+	if _, err := os.ReadDir(filepath.Join(root, pkg)); err != nil {
+		return "", err
 	}
 	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", out, "./"+pkg)
 	cmd.Dir = root

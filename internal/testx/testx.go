@@ -6,12 +6,6 @@
 // It does not import package testing, so a demo or a benchmark may use it.
 package testx
 
-import (
-	"fmt"
-	"os"
-	"path/filepath"
-)
-
 // Logger is what testx reports to; *testing.T is one.
 type Logger interface {
 	Logf(format string, args ...any)
@@ -24,23 +18,4 @@ type TB interface {
 	Fatalf(format string, args ...any)
 	Skipf(format string, args ...any)
 	Cleanup(func())
-}
-
-// moduleRoot finds the checkout from the working directory, which `go test`
-// sets to the package under test.
-func moduleRoot() (string, error) {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for start := dir; ; {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return dir, nil
-		}
-		parent := filepath.Dir(dir)
-		if parent == dir {
-			return "", fmt.Errorf("no go.mod above %s", start)
-		}
-		dir = parent
-	}
 }

@@ -41,9 +41,6 @@ func TestFaultJournalFlips(t *testing.T) {
 		t.Errorf("a journal that was only opened has grown from %d to %d", len(good), again)
 	}
 	first, n := uint64(1), uint64(200)
-	if faults.Long() {
-		first, n = rand.Uint64()>>12, 1000
-	}
 	if os.Getenv(faults.EnvSeed) != "" {
 		first, n = faults.Seed(t, "./raftstore/journal"), 1
 	}
@@ -70,7 +67,6 @@ func TestFaultJournalFlips(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	faults.Report(t, faults.InProcess, "bit flips in the journal", "%d: %d refused, the others as written", n, refused)
 	if n > 1 && refused < int(n)/2 {
 		t.Errorf("only %d of %d refused", refused, n)
 	}

@@ -32,7 +32,7 @@ var unused = map[string]string{
 // that another user has built may run without a build cache or the modules' sources.
 func needGo(t *testing.T) {
 	t.Helper()
-	need.Programs(t, "go")
+	need.Checkout(t)
 	cmd := exec.Command("go", "list", "-deps", "-f", "{{if .Error}}{{.Error}}{{end}}", ".")
 	cmd.Env = append(os.Environ(), "GOPROXY=off")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -10,14 +10,14 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/internal/testx/tiers"
 )
 
 // traces are the failpoints' symbols and names that a program holds.
 func traces(t *testing.T, tags string) (found []string) {
 	t.Helper()
-	need.Programs(t, "go")
+	need.Checkout(t)
 	path := filepath.Join(t.TempDir(), "program")
 	build := exec.Command("go", "test", "-c", "-vet=off", "-buildvcs=false", "-tags", tags, "-o", path, "stellar.io/stellar/raftstore/holder")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0") // with the inherited GOFLAGS, to share the build cache
@@ -55,10 +55,10 @@ func traces(t *testing.T, tags string) (found []string) {
 // TestOffCostsNothing: a program without the tag has no code of a failpoint and not
 // even its name. The one with the tag shows that they would be found.
 func TestOffCostsNothing(t *testing.T) {
-	if found := traces(t, tiers.BuildTags); len(found) > 0 {
+	if found := traces(t, testx.BuildTags); len(found) > 0 {
 		t.Errorf("without the tag: %v", found)
 	}
-	if found := traces(t, tiers.BuildTags+",failpoints"); len(found) < 20 {
+	if found := traces(t, testx.BuildTags+",failpoints"); len(found) < 20 {
 		t.Errorf("with the tag only %v", found)
 	}
 }

@@ -1,8 +1,8 @@
 // Package need skips tests whose requirements are missing, so that `go test ./...` passes for any user. In CI, the
-// Makefile turns every skip into a failure. Only tests use the package. All code is in need.go.
+// Makefile turns every skip into a failure. Only tests use the package.
 //
-// Go's test cache does not track the kernel or other processes, so `make test` never caches tests that call this
-// package.
+// Go's test cache sees the files and variables that a test reads, but not the kernel or what a child process reads.
+// This package adds both to the cache's key, so that `make test` repeats each test whose result can differ.
 package need
 
 import (
@@ -21,15 +21,11 @@ type TB interface {
 	Skipf(format string, args ...any)
 }
 
-// bypassCache keeps the test's result out of Go's test cache. It reads an environment variable that packaging/gotest.sh
-// changes for each run, and Go includes such variables in the cache key.
-func bypassCache() { _ = os.Getenv("STELLAR_TEST_RUN") }
-
 // Root skips the test unless it runs as root and can create network and mount namespaces. In an unprivileged container,
 // even root cannot.
 func Root(t TB) {
 	t.Helper()
-	bypassCache()
+	trackMachine()
 	if err := privileged(); err != nil {
 		t.Skipf("needs root (run `sudo make test`): %v", err)
 	}
@@ -52,7 +48,7 @@ var privileged = sync.OnceValue(func() error {
 // Programs skips the test unless each program is on PATH. A name with a slash is a path.
 func Programs(t TB, names ...string) {
 	t.Helper()
-	bypassCache()
+	trackMachine()
 	for _, name := range names {
 		if _, err := exec.LookPath(name); err != nil {
 			t.Skipf("needs the program %s (run `sudo make deps`)", name)
@@ -63,7 +59,7 @@ func Programs(t TB, names ...string) {
 // Files skips the test unless each path exists.
 func Files(t TB, paths ...string) {
 	t.Helper()
-	bypassCache()
+	trackMachine()
 	for _, path := range paths {
 		if _, err := os.Stat(path); err != nil {
 			t.Skipf("needs %s: %v", path, errors.Unwrap(err))
