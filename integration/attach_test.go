@@ -12,6 +12,7 @@ func TestAttach(t *testing.T) {
 	t.Parallel()
 	for _, version := range testx.Versions() {
 		t.Run("containerd"+string(version), func(t *testing.T) {
+			t.Parallel()
 			n := startNode(t, nodeOptions{version: version})
 			a, b := n.start("a"), n.start("b")
 			if a.Address != "172.16.0.2" || b.Address != "172.16.0.3" {

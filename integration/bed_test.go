@@ -62,9 +62,7 @@ var image = sync.OnceValues(func() (testx.Image, error) {
 
 // verbs are the helper programs that the test binary becomes when its first argument names
 // one. Files with a build tag add theirs in init.
-var verbs = map[string]func(args []string) error{
-	hookVerb: func(args []string) error { return cniHook(args, os.Stdin) },
-}
+var verbs = map[string]func(args []string) error{}
 
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && verbs[os.Args[1]] != nil {
@@ -178,9 +176,10 @@ type nodeOptions struct {
 	noContainerd bool          // it is started by the test
 	noAgent      bool
 
-	docker        string         // debianDocker or newDocker starts that Docker on the node's containerd
-	prepareDocker func(*dockerd) // runs before Docker starts
-	nerdctl       bool           // the node's user has nerdctl
+	docker         string           // debianDocker or newDocker starts that Docker on the node's containerd
+	prepareDocker  func(*dockerd)   // runs before Docker starts
+	nerdctl        bool             // the node's user has nerdctl
+	prepareFolders func(dir string) // runs before node.folders is mounted
 
 	awaitsElections bool // see node.withLeader
 	sharedSwitch    bool // strangers share the switch of testx.NewLAN, so the cluster keeps encrypt=auto

@@ -18,7 +18,7 @@ const benchADDs = 100 // each side
 // benchCNI measures CNI's ADD, from the start of the plugin's process to its end,
 // by stellar-cni with a running agent and by the reference plugins, in turns.
 func benchCNI(b *testing.B, t *table, n *node) {
-	bed := newCNIBed(n)
+	bed := installCNI(n)
 	ours := fmt.Sprintf(`{"cniVersion":"1.0.0","name":"stellar","type":"stellar-cni","address":%q}`, bed.socket())
 	theirs := fmt.Sprintf(`{"cniVersion":"1.0.0","name":"bench","type":"bridge","bridge":"cnibench0","isGateway":true,`+
 		`"ipam":{"type":"host-local","dataDir":%q,"ranges":[[{"subnet":"10.99.0.0/16"}]],"routes":[{"dst":"0.0.0.0/0"}]}}`, filepath.Join(scratch(b), "host-local"))

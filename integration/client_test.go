@@ -234,6 +234,10 @@ func TestClients(t *testing.T) {
 	lan, a, b := startClientSites(t)
 	ca, cb := a.start("ca"), b.start("cb")
 	a.firstReply("ca", cb.Address)
+	a.cli("network", "create", "big", "--subnet", "10.99.0.0/16") // This is outside the cluster's range.
+	a.cli("network", "allow", "default", "big")
+	a.followed("big")
+	outsideRange := b.in("big", "granted")
 
 	// Asked of one node, let in by the other.
 	var config string
@@ -246,6 +250,7 @@ func TestClients(t *testing.T) {
 	for _, l := range []*laptop{one, two} {
 		l.reaches(a, ca.Address)
 		l.reaches(a, cb.Address)
+		l.reaches(a, outsideRange.Address)
 		for name, want := range map[string]string{"ca": ca.Address, "cb": cb.Address} {
 			a.eventually(name+" by its name", func() error {
 				got, err := l.ask(name)

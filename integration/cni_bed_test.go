@@ -3,9 +3,7 @@ package integration
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -33,10 +31,10 @@ var cniPlugins = sync.OnceValue(func() error {
 	return nil
 })
 
-// cniBed is what clients of CNI on a node find in /opt/cni, /etc/cni and
+// cniHost is what clients of CNI on a node find in /opt/cni, /etc/cni and
 // /var/lib/cni. The machine's own are not touched: the clients run with mounts of
 // their own.
-type cniBed struct {
+type cniHost struct {
 	n    *node
 	dir  string // holds etc, opt and lib
 	bins string // opt/cni/bin
@@ -45,15 +43,15 @@ type cniBed struct {
 	tools string // directory of cnitool and the reference plugins
 }
 
-// newCNIBed installs Stellar's plugins and network, and the reference plugins.
-func newCNIBed(n *node) *cniBed {
+// installCNI installs Stellar's plugins and network, and the reference plugins.
+func installCNI(n *node) *cniHost {
 	n.t.Helper()
 	need.Programs(n.t, "unshare")
 	tools := testx.CNITools(n.t)
 	if err := cniPlugins(); err != nil {
 		n.t.Fatal(err)
 	}
-	b := &cniBed{n: n, dir: n.t.TempDir(), tools: tools}
+	b := &cniHost{n: n, dir: n.t.TempDir(), tools: tools}
 	b.bins, b.conf = filepath.Join(b.dir, "opt/cni/bin"), filepath.Join(b.dir, "etc/cni/net.d")
 	for _, dir := range []string{b.bins, b.conf, filepath.Join(b.dir, "lib")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -69,14 +67,14 @@ func newCNIBed(n *node) *cniBed {
 	return b
 }
 
-// through is a program that runs another on the node with the bed's directories.
-func (b *cniBed) through() []string {
+// through is a program that runs another on the node with the directories of b.
+func (b *cniHost) through() []string {
 	const mounts = `mount --bind "$0/etc" /etc && mount --bind "$0/opt" /opt && mount --bind "$0/lib" /var/lib && exec "$@"`
 	return []string{"nsenter", "--net=" + b.n.host.Path, "unshare", "-m", "--propagation", "private", "sh", "-c", mounts, b.dir}
 }
 
 // write writes a network's configuration; the first by name is ctr's.
-func (b *cniBed) write(name, text string) {
+func (b *cniHost) write(name, text string) {
 	b.n.t.Helper()
 	if err := os.WriteFile(filepath.Join(b.conf, name), []byte(text), 0o644); err != nil {
 		b.n.t.Fatal(err)
@@ -84,10 +82,10 @@ func (b *cniBed) write(name, text string) {
 }
 
 // socket is the agent's address.
-func (b *cniBed) socket() string { return "unix://" + filepath.Join(b.n.dir, "run", "stellar.sock") }
+func (b *cniHost) socket() string { return "unix://" + filepath.Join(b.n.dir, "run", "stellar.sock") }
 
 // cnitool runs cnitool and returns what it printed.
-func (b *cniBed) cnitool(args ...string) (string, error) {
+func (b *cniHost) cnitool(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	argv := append(append(b.through(), filepath.Join(b.tools, "cnitool")), args...)
@@ -103,7 +101,7 @@ func (b *cniBed) cnitool(args ...string) (string, error) {
 
 // ran runs a container with `ctr run --cni` to its end and returns what its
 // program saw at its first instruction.
-func (b *cniBed) ran(id string) sight {
+func (b *cniHost) ran(id string) sight {
 	b.n.t.Helper()
 	out, err := b.n.containerd.Output(testx.Run{
 		ID: id, Image: testx.ProbeName, Through: b.through(), Flags: []string{"--cni"}, Args: []string{"probe", "now"},
@@ -147,64 +145,6 @@ func (s sight) address(ifname string) netip.Addr {
 		}
 	}
 	return netip.Addr{}
-}
-
-// hookVerb makes the test's binary an OCI hook that replays CNI calls:
-//
-//	TEST cni-hook PLUGIN FILE FIRST,SECOND… KEY=VALUE…
-//
-// It makes the named calls of the file with the values, and with NETNS as that of
-// the container's process.
-const hookVerb = "cni-hook"
-
-func cniHook(args []string, stdin io.Reader) error {
-	if len(args) < 3 {
-		return errors.New("too few arguments")
-	}
-	var state struct{ Pid int }
-	if err := json.NewDecoder(stdin).Decode(&state); err != nil {
-		return err
-	}
-	values := map[string]string{"NETNS": fmt.Sprintf("/proc/%d/ns/net", state.Pid), "RESULT": "null"}
-	for _, kv := range args[3:] {
-		key, value, _ := strings.Cut(kv, "=")
-		values[key] = value
-	}
-	answers, err := replay(args[0], args[1], strings.Split(args[2], ","), values)
-	if err != nil {
-		return err
-	}
-	for name, a := range answers {
-		if e := a.Error(); e != nil {
-			return fmt.Errorf("%s: code %d: %s (%s)", name, e.Code, e.Msg, e.Details)
-		}
-	}
-	return nil
-}
-
-// replay makes the calls of a recorded sequence whose names begin with the given
-// numbers.
-func replay(plugin, file string, numbers []string, values map[string]string) (map[string]cnicall.Answer, error) {
-	calls, err := cnicall.Load(file)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	out := map[string]cnicall.Answer{}
-	for _, number := range numbers {
-		for _, c := range calls {
-			if strings.HasPrefix(c.Name, number+" ") {
-				if out[c.Name], err = c.With(values).Run(ctx, plugin); err != nil {
-					return nil, err
-				}
-			}
-		}
-	}
-	if len(out) != len(numbers) {
-		return nil, fmt.Errorf("%s has not all of the calls %v", file, numbers)
-	}
-	return out, nil
 }
 
 // callPlugin makes one call for the interface eth0 and returns the plugin's error.

@@ -31,8 +31,9 @@ func TestBesideCNI(t *testing.T) {
 	t.Parallel()
 	for _, version := range testx.Versions() {
 		t.Run("containerd "+string(version), func(t *testing.T) {
+			t.Parallel()
 			n := startNode(t, nodeOptions{version: version})
-			b := newCNIBed(n)
+			b := installCNI(n)
 			b.write("10-theirs.conflist", `{"cniVersion": "1.0.0", "name": "theirs", "plugins": [{"type": "bridge", "bridge": "theirs0", "isGateway": true,
 				"ipam": {"type": "host-local", "ranges": [[{"subnet": "10.99.0.0/24"}]], "routes": [{"dst": "0.0.0.0/0"}]}}]}`)
 			neighbour := n.start("neighbour")

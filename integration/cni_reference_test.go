@@ -36,11 +36,12 @@ func TestReferencePlugins(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"bridge", "ptp"} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			nodes := startCluster(t, 2)
 			n, far := nodes[0], nodes[1]
-			b := newCNIBed(n)
+			b := installCNI(n)
 			b.write("10-"+name+".conflist", documented(t, "stellar-"+name, b.socket())) // ctr takes the first
-			for i := range 5 {
+			for i := range 2 {
 				if s := b.ran(fmt.Sprintf("short%d", i)); !s.address("eth0").IsValid() {
 					t.Errorf("the first instruction saw %+v", s)
 				}

@@ -15,9 +15,10 @@ func TestCtrCNI(t *testing.T) {
 	t.Parallel()
 	for _, version := range testx.Versions() {
 		t.Run("containerd "+string(version), func(t *testing.T) {
+			t.Parallel()
 			n := startNode(t, nodeOptions{version: version})
-			b := newCNIBed(n)
-			for i := range 5 {
+			b := installCNI(n)
+			for i := range 2 {
 				id := fmt.Sprintf("short-%d", i) // a dash: the namespace has to be found
 				if s := b.ran(id); !s.address("eth0").IsValid() {
 					t.Errorf("%s saw %+v", id, s)

@@ -52,7 +52,11 @@ func newEngineBed(t *testing.T, engine string) *engineBed {
 // within runs a program on the node, without the settings of this machine's user: DOCKER_HOST or a
 // context would lead to another engine.
 func (b *engineBed) within(args ...string) (string, error) {
-	return b.node.within(append([]string{"env", "-i", "HOME=" + b.folders, "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, args...)...)
+	r := b.runProgram("env", append([]string{"-i", "HOME=" + b.folders, "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, args...)...)
+	if r.code != 0 {
+		return r.stdout + r.stderr, fmt.Errorf("%s: %v", strings.Join(args, " "), r)
+	}
+	return r.stdout + r.stderr, nil
 }
 
 // sh runs a program on the node and returns its trimmed output.

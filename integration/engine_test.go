@@ -28,6 +28,9 @@ func (n *node) prepareEngine(o nodeOptions) nodeOptions {
 	}
 	need.Programs(n.t, "unshare", "nsenter")
 	n.folders = n.t.TempDir()
+	if o.prepareFolders != nil {
+		o.prepareFolders(n.folders)
+	}
 	o.through = []string{"unshare", "-m", "sh", "-c", ownFolders, n.folders}
 	if o.nerdctl {
 		o.version = testx.VersionForNerdctl()

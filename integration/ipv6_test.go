@@ -182,3 +182,10 @@ func TestIPv6Switch(t *testing.T) {
 		t.Errorf("with IPv6 off again:\n%s", out)
 	}
 }
+
+// enableIPv6 switches IPv6 on with clusterPrefix.
+func (n *node) enableIPv6() {
+	n.t.Helper()
+	n.cli("cluster", "set", "ipv6-prefix="+clusterPrefix.String())
+	n.cli("cluster", "set", "ipv6=on", "--yes")
+}

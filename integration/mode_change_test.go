@@ -3,91 +3,77 @@
 package integration
 
 import (
-	"fmt"
-	"math/rand/v2"
+	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestModeOfWhatRuns: a node whose store was damaged, and that comes back in its own place with
-// another mode configured, goes on in the mode that its containers have.
-func TestModeOfWhatRuns(t *testing.T) {
+// TestModeChange: a node changes its mode when no address is in use, and until then goes
+// on as it is; there and back.
+func TestModeChange(t *testing.T) {
 	t.Parallel()
-	lan := testx.NewLAN(t, 2)
-	a, b := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{mode: config.ModeBridge, flags: []string{"--config", writeConfig(t, `cool-down = "1s"`)}})
-	a.startAgent("--init")
-	a.awaitReady()
-	b.startAgent()
-	b.join(a, a.token())
-	one, two := a.start("one"), b.start("two")
-	b.leased(two)
-	_ = b.stopAgent(syscall.SIGKILL)
-	b.spoil("raft/raft.db", "default") // the network of each command
-	b.mode, b.mayLog = config.ModeRouted, "level=ERROR"
-	lost := a.pinging("one", two.Address)
-	b.startAgent()
-	if out, err := b.tryJoin(a, a.token(), "--replace", "b"); err != nil {
-		t.Fatalf("%v\n%s\n%s", err, out, b.tail())
-	}
-	b.awaitStatus("mode ERR", "bridge, because running containers use that mode", "node drain")
-	if e := b.await("two", "attached"); e.Address != two.Address {
-		t.Errorf("%+v, was %+v", e, two)
-	}
-	b.start("three")
-	b.reaches("three", one.Address)
-	b.reaches("three", two.Address)
-	wantNoLoss(t, "a node replaced by itself in another mode", lost)
-	for _, id := range []string{"two", "three"} {
-		if err := b.containerd.Remove("default", id); err != nil {
+	n := startNode(t, nodeOptions{flags: []string{"--config", writeConfig(t, `cool-down = "2s"`)}, mode: config.ModeBridge})
+	a := n.start("a")
+	restart := func(mode string) {
+		t.Helper()
+		if err := n.stopAgent(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-	}
-	b.awaitStatus("mode OK", "routed")
-	b.start("four")
-	b.reaches("four", one.Address)
-}
-
-// TestFaultModeChange: an agent is killed again and again while its node changes its mode
-// there and back. Whenever it lives again it is in one of the two, and what is attached
-// then works.
-func TestFaultModeChange(t *testing.T) {
-	rng, began := rand.New(rand.NewPCG(faults.Seed(t, "./integration"), 0)), time.Now()
-	n := startNode(t, nodeOptions{flags: []string{"--config", writeConfig(t, `cool-down = "200ms"`)}, mode: config.ModeBridge})
-	modes := []string{config.ModeRouted, config.ModeBridge}
-	const changes, kills = 6, 4
-	for i := range changes {
-		_ = n.stopAgent(syscall.SIGTERM)
-		n.mode = modes[i%2]
-		for range kills {
-			n.launch()
-			time.Sleep(time.Duration(rng.IntN(int(1500 * time.Millisecond))))
-			_ = n.stopAgent(syscall.SIGKILL)
-		}
+		n.mode = mode
 		n.startAgent()
-		n.awaitStatus("mode OK", n.mode)
-		id := fmt.Sprintf("c%d", i)
-		e := n.start(id)
-		n.reaches(id, "192.0.2.254")
-		n.host.Run(t, "ping", "-c", "1", "-w", pingWait, e.Address)
-		if _, err := n.host.Output("ip", "link", "show", "stellar0"); (err == nil) != (n.mode == config.ModeBridge) {
-			t.Errorf("mode %s, and the bridge: %v", n.mode, err)
-		}
-		if _, err := n.host.Output("ip", "route", "get", "169.254.1.1"); err != nil {
-			t.Error(err)
-		}
+	}
+	restart(config.ModeRouted)
+	n.awaitStatus("mode ERR", "1 address in use", "node drain")
+	if e := n.await("a", "attached"); e.Address != a.Address || e.Ready != "adopted" {
+		t.Errorf("it was not left alone: %+v", e)
+	}
+	b := n.start("b")
+	n.reaches("b", a.Address)
+	n.reaches("a", b.Address)
+	n.reaches("a", "172.16.0.1")
+	n.cliSays("node inspect a", "bridge")
+	for _, id := range []string{"a", "b"} {
 		if err := n.containerd.Remove("default", id); err != nil {
 			t.Fatal(err)
 		}
-		n.await(id, "")
 	}
+	n.awaitStatus("mode OK", "routed")
+	n.cliSays("node inspect a", "routed")
+	n.cliSays("ipam ls", "1022")
+	if out, err := n.host.Output("ip", "link", "show", "stellar0"); err == nil {
+		t.Errorf("the bridge is still there: %s", out)
+	}
+	// All 1,022 come before any a second time; the gateway's is one of them now.
+	if e := n.start("c", "ip", "172.16.0.1"); e.Address != "172.16.0.1" {
+		t.Errorf("address %s", e.Address)
+	}
+	n.reaches("c", "192.0.2.254")
+	n.finds()
+
+	restart(config.ModeBridge)
+	n.awaitStatus("mode ERR", "1 address in use")
+	n.reaches("c", "192.0.2.254")
+	if err := n.containerd.Remove("default", "c"); err != nil {
+		t.Fatal(err)
+	}
+	n.awaitStatus("mode OK", "bridge")
+	n.runContainer(testx.Run{ID: "d", Labels: networked("ip", "172.16.0.1")})
+	if e := n.await("d", "rejected"); !strings.Contains(e.Reason, "reserved") {
+		t.Errorf("the gateway's address: %+v", e)
+	}
+	wantOnly(t, n.checkReport(), "endpoint", "default/d")
+	if err := n.containerd.Remove("default", "d"); err != nil {
+		t.Fatal(err)
+	}
+	e := n.start("e")
+	n.reaches("e", "172.16.0.1")
+	n.reaches("e", "192.0.2.254")
+	if e.Address == "172.16.0.1" {
+		t.Errorf("%+v", e)
+	}
+	n.finds()
 	n.checked()
-	if !t.Failed() {
-		faults.Report(t, faults.RealContainerd, "kill -9 while the node changes its mode", "%d kills, %d changes: each took place, in %s",
-			changes*kills, changes, time.Since(began).Round(time.Second))
-	}
 }

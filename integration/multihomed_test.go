@@ -58,7 +58,7 @@ func serves(name string) []string {
 // TestContainerInSeveralNetworks: by label, behind stellar-runc, by hand and by nerdctl's --net.
 func TestContainerInSeveralNetworks(t *testing.T) {
 	t.Parallel()
-	b := startNerdctlNode(t, upstreamPlugins)
+	b := startNerdctlNode(t, nodeOptions{})
 	b.cli("network", "create", "front")
 	b.cli("network", "create", "back", "--internal")
 	b.cli("network", "create", "third")
@@ -69,7 +69,7 @@ func TestContainerInSeveralNetworks(t *testing.T) {
 	published := func(port, want string) {
 		t.Helper()
 		b.eventually("port "+port+" leads to "+want, func() error {
-			out, err := b.within("busybox", "wget", "-qO-", "http://127.0.0.1:"+port+"/")
+			out, err := b.host.Output("busybox", "wget", "-qO-", "http://127.0.0.1:"+port+"/")
 			if err == nil && strings.TrimSpace(out) != want {
 				err = fmt.Errorf("answer %q", out)
 			}
@@ -138,9 +138,9 @@ func TestContainerInSeveralNetworks(t *testing.T) {
 
 	b.stellar("cni", "install", "--network", "back")
 	b.stellar("cni", "install", "--network", "front")
-	b.must(append([]string{"run", "-d", "--pull=never", "--name", "proxy", "--net", "back", "--net", "front", "-p", "8081:80", testx.BusyboxName}, serves("proxy")...)...)
+	b.nerd(append([]string{"run", "-d", "--pull=never", "--name", "proxy", "--net", "back", "--net", "front", "-p", "8081:80", testx.BusyboxName}, serves("proxy")...)...)
 	before := b.awaitNetworks("proxy", "back front*")
-	b.must("restart", "-t", "0", "proxy")
+	b.nerd("restart", "-t", "0", "proxy")
 	for i, e := range b.awaitNetworks("proxy", "back front*") {
 		if e.Address != before[i].Address {
 			t.Errorf("after a restart: %+v, before: %+v", e, before[i])

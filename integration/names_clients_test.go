@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,11 +33,11 @@ var namingClients = []namingClient{
 
 // namingOption is what a user adds. In flags and names, % stands for the container's name.
 type namingOption struct {
-	name  string
-	flags []string
-	ctr   bool     // ctr has the same flags
-	toml  string   // nerdctl.toml
-	names []string // besides the container's name
+	name   string
+	client string // the name of the namingClient with which the option is tested
+	flags  []string
+	toml   string   // nerdctl.toml
+	names  []string // besides the container's name
 	// fullName is what `hostname -f` prints and a reverse lookup answers, without the network's domain; "": the name
 	fullName string
 	conf     []string // in resolv.conf, besides Stellar's name server
@@ -46,46 +45,35 @@ type namingOption struct {
 	ownDNS   bool     // Stellar's name server is not in resolv.conf
 	sidecar  bool     // the files are those of a second container in its network namespace
 	old      bool     // nerdctl has not recorded its DNS flags
-	change   func(b *node, c namingClient, name string) (add, remove string)
+	change   func(b *node, name string) (add, remove string)
 }
 
 var namingOptions = []namingOption{
-	{name: "plain", ctr: true},
-	{name: "hostname", flags: []string{"--hostname", "%-host"}, ctr: true, names: []string{"%-host"}, fullName: "%-host"},
-	{name: "labels", flags: []string{"--label", "stellar.io/hostname=%-label", "--label", "stellar.io/service=%-service", "--label", "stellar.io/aliases=%-a,%-b"},
-		ctr: true, names: []string{"%-label", "%-service", "%-a", "%-b"}, fullName: "%-label"},
-	{name: "search", flags: []string{"--dns-search", "corp.test", "--dns-option", "timeout:1"}, conf: []string{" stellar.internal corp.test", " timeout:1"}},
-	{name: "toml", toml: "dns_search = [\"corp.test\"]\ndns_opts = [\"ndots:2\"]\n", conf: []string{" stellar.internal corp.test", "options ndots:2\n"}},
-	{name: "dns", flags: []string{"--dns", "192.0.2.9"}, conf: []string{"nameserver 192.0.2.9\n"}, ownDNS: true},
-	{name: "add-host", flags: []string{"--add-host", "extra:192.0.2.8"}, hosts: " extra\n"},
-	{name: "sidecar", flags: []string{"--dns-search", "corp.test"}, conf: []string{" corp.test"}, sidecar: true},
-	{name: "old", flags: []string{"--dns-search", "corp.test"}, conf: []string{" stellar.internal corp.test"}, old: true},
-	{name: "rename", change: func(b *node, _ namingClient, name string) (add, remove string) {
-		b.must("rename", name, name+"-new")
+	{name: "plain", client: "ctr"},
+	{name: "hostname", client: "named-beside", flags: []string{"--hostname", "%-host"}, names: []string{"%-host"}, fullName: "%-host"},
+	{name: "labels", client: "named", flags: []string{"--label", "stellar.io/hostname=%-label", "--label", "stellar.io/service=%-service", "--label", "stellar.io/aliases=%-a,%-b"},
+		names: []string{"%-label", "%-service", "%-a", "%-b"}, fullName: "%-label"},
+	{name: "search", client: "beside", flags: []string{"--dns-search", "corp.test", "--dns-option", "timeout:1"}, conf: []string{" stellar.internal corp.test", " timeout:1"}},
+	{name: "toml", client: "cni", toml: "dns_search = [\"corp.test\"]\ndns_opts = [\"ndots:2\"]\n", conf: []string{" stellar.internal corp.test", "options ndots:2\n"}},
+	{name: "dns", client: "label", flags: []string{"--dns", "192.0.2.9"}, conf: []string{"nameserver 192.0.2.9\n"}, ownDNS: true},
+	{name: "add-host", client: "cni", flags: []string{"--add-host", "extra:192.0.2.8"}, hosts: " extra\n"},
+	{name: "sidecar", client: "named-beside", flags: []string{"--dns-search", "corp.test"}, conf: []string{" corp.test"}, sidecar: true},
+	{name: "old", client: "named", flags: []string{"--dns-search", "corp.test"}, conf: []string{" stellar.internal corp.test"}, old: true},
+	{name: "rename", client: "beside", change: func(b *node, name string) (add, remove string) {
+		b.nerd("rename", name, name+"-new")
 		return name + "-new", name
 	}},
-	{name: "relabel", flags: []string{"--label", "stellar.io/hostname=%-old"}, ctr: true, names: []string{"%-old"}, fullName: "%-old",
-		change: func(b *node, c namingClient, name string) (add, remove string) {
-			id := name
-			if c.flags != nil {
-				id = b.idOf(name)
-			}
-			b.setLabel(id, "stellar.io/hostname="+name+"-new")
+	{name: "relabel", client: "cni", flags: []string{"--label", "stellar.io/hostname=%-old"}, names: []string{"%-old"}, fullName: "%-old",
+		change: func(b *node, name string) (add, remove string) {
+			b.setLabel(b.idOf(name), "stellar.io/hostname="+name+"-new")
 			return name + "-new", name + "-old"
 		}},
 }
 
-// TestNamesOfClients tries each option with one client; TestNamesOfAllClients tries all pairs.
+// TestNamesOfClients starts a container with each option by one of the clients, and checks its names and files.
 func TestNamesOfClients(t *testing.T) {
 	t.Parallel()
-	namesOfClients(t, func(client, option int) bool { return client == len(namingClients)-1-(option+5)%len(namingClients) })
-}
-
-// namesOfClients starts a container for each wanted pair of client and option, and checks its
-// names and files.
-func namesOfClients(t *testing.T, wanted func(client, option int) bool) {
-	t.Helper()
-	b := startNerdctlNode(t, upstreamPlugins)
+	b := startNerdctlNode(t, nodeOptions{})
 	b.cli("network", "create", "front")
 	b.stellar("cni", "install")
 	b.stellar("cni", "install", "--network", "front")
@@ -94,33 +82,30 @@ func namesOfClients(t *testing.T, wanted func(client, option int) bool) {
 		b.sleeper("peer-"+network, "--net", cni)
 		askers[network] = b.asker("peer-" + network)
 	}
-	for i, c := range namingClients {
-		for k, o := range namingOptions {
-			if !wanted(i, k) || c.flags == nil && !o.ctr {
-				continue
-			}
-			name := c.name + "-" + o.name
-			t.Logf("%s", name)
-			b.startNamed(c, o, name)
-			address := b.awaitNamed(name)
-			peer := askers[c.network]
-			for _, n := range append(expand(o.names, name), name) {
-				peer.becomes(n, address)
-				peer.becomes(n+"."+c.network+".stellar.internal", address)
-				peer.becomes(n+"."+strings.Replace(c.network, "default", "stellar", 1), address)
-			}
-			b.eventually(name+" has its files", func() error { return b.checkFiles(c, o, name) })
-			peer.reverseBecomes(address, fullNameOf(c, o, name))
-			if c.network != "default" && c.foreign {
-				b.asker(name).becomes(name, address)
-			}
-			if o.change != nil {
-				add, remove := o.change(b, c, name)
-				peer.becomes(add, address)
-				peer.becomes(remove + "." + c.network + ".stellar.internal")
-			}
+	for _, o := range namingOptions {
+		c := namingClients[slices.IndexFunc(namingClients, func(c namingClient) bool { return c.name == o.client })]
+		name := c.name + "-" + o.name
+		t.Logf("%s", name)
+		b.startNamed(c, o, name)
+		address := b.awaitNamed(name)
+		peer := askers[c.network]
+		for _, n := range append(expand(o.names, name), name) {
+			peer.becomes(n, address)
+			peer.becomes(n+"."+c.network+".stellar.internal", address)
+			peer.becomes(n+"."+strings.Replace(c.network, "default", "stellar", 1), address)
+		}
+		b.eventually(name+" has its files", func() error { return b.checkFiles(c, o, name) })
+		peer.reverseBecomes(address, fullNameOf(c, o, name))
+		if c.network != "default" && c.foreign {
+			b.asker(name).becomes(name, address)
+		}
+		if o.change != nil {
+			add, remove := o.change(b, name)
+			peer.becomes(add, address)
+			peer.becomes(remove + "." + c.network + ".stellar.internal")
 		}
 	}
+	checkResolvNerdctl(t, b)
 }
 
 func fullNameOf(c namingClient, o namingOption, name string) string {
@@ -136,13 +121,12 @@ func expand(list []string, name string) (out []string) {
 
 func (b *node) sleeper(name string, flags ...string) {
 	b.t.Helper()
-	b.must(slices.Concat([]string{"run", "-d", "--pull=never", "--name", name}, flags, []string{testx.BusyboxName, "/bin/sleep", "infinity"})...)
+	b.nerd(slices.Concat([]string{"run", "-d", "--pull=never", "--name", name}, flags, []string{testx.BusyboxName, "/bin/sleep", "infinity"})...)
 }
 
 func (b *node) idOf(name string) string {
 	b.t.Helper()
-	words := strings.Fields(b.must("inspect", "-f", "{{.ID}}", name))
-	return words[len(words)-1] // after any warnings
+	return strings.TrimSpace(b.nerd("inspect", "-f", "{{.ID}}", name))
 }
 
 func (b *node) setLabel(id, label string) {
@@ -159,18 +143,15 @@ func (b *node) startNamed(c namingClient, o namingOption, name string) {
 	case c.flags == nil:
 		b.runContainer(testx.Run{ID: name, Image: testx.BusyboxName, Labels: networked(), Flags: flags, Args: []string{"/bin/sleep", "infinity"}})
 	case o.old:
-		b.must(slices.Concat([]string{"create", "--pull=never", "--name", name}, flags, []string{testx.BusyboxName, "/bin/sleep", "infinity"})...)
+		b.nerd(slices.Concat([]string{"create", "--pull=never", "--name", name}, flags, []string{testx.BusyboxName, "/bin/sleep", "infinity"})...)
 		b.setLabel(b.idOf(name), "nerdctl/dns=")
-		b.must("start", name)
+		b.nerd("start", name)
 	case o.toml != "":
-		path := filepath.Join(b.folders, "nerdctl.toml")
-		if err := os.WriteFile(path, []byte(o.toml), 0o600); err != nil {
-			b.t.Fatal(err)
-		}
-		if _, err := b.within(slices.Concat([]string{"env", "NERDCTL_TOML=" + path, b.nerdctl, "--address", b.containerd.Address, "--cgroup-manager", "cgroupfs",
-			"run", "-d", "--pull=never", "--name", name}, flags, []string{testx.BusyboxName, "/bin/sleep", "infinity"})...); err != nil {
-			b.t.Fatal(err)
-		}
+		usual := b.env
+		toml := b.mustRunProgram("sh", "-c", `cat "$NERDCTL_TOML"`) + o.toml
+		b.env = append(slices.Clone(usual), "NERDCTL_TOML="+writeConfig(b.t, toml))
+		b.sleeper(name, flags...)
+		b.env = usual
 	default:
 		b.sleeper(name, flags...)
 	}

@@ -9,19 +9,19 @@ import (
 	"syscall"
 	"testing"
 
-	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 )
 
-// movingBed is a node with a db in each of the networks front and back, and grants both ways.
-type movingBed struct {
+// movingContainers are containers that change their networks, on a node with a db in
+// each of the networks front and back, and grants both ways.
+type movingContainers struct {
 	*node
 	db   map[string]string // its address by network
 	pids map[string]int    // of the containers that change their networks, and their sidecars
 }
 
-func newMovingBed(b *node) *movingBed {
-	m := &movingBed{node: b, db: map[string]string{}, pids: map[string]int{}}
+func newMovingContainers(b *node) *movingContainers {
+	m := &movingContainers{node: b, db: map[string]string{}, pids: map[string]int{}}
 	for _, network := range []string{"front", "back"} {
 		b.cli("network", "create", network)
 		b.runContainer(testx.Run{ID: "db-" + network, Labels: networked("network", network, "aliases", "db"), Args: []string{"/bin/sleep", "infinity"}})
@@ -32,11 +32,11 @@ func newMovingBed(b *node) *movingBed {
 	return m
 }
 
-func (m *movingBed) path(name, file string) string {
+func (m *movingContainers) path(name, file string) string {
 	return fmt.Sprintf("/proc/%d/root/etc/%s", m.pids[name], file)
 }
 
-func (m *movingBed) file(name, file string) string {
+func (m *movingContainers) file(name, file string) string {
 	m.t.Helper()
 	text, err := os.ReadFile(m.path(name, file))
 	if err != nil {
@@ -47,7 +47,7 @@ func (m *movingBed) file(name, file string) string {
 
 // isIn waits until a container, and the others in its namespace, have the files for a network and
 // resolve db there.
-func (m *movingBed) isIn(network, name string, sharers ...string) {
+func (m *movingContainers) isIn(network, name string, sharers ...string) {
 	m.t.Helper()
 	beside, want := name == "beside", network
 	if !beside { // else the default route and hosts are the client's
@@ -69,7 +69,7 @@ func (m *movingBed) isIn(network, name string, sharers ...string) {
 }
 
 // resolvesIn returns an error unless db leads from a container to the db of a network.
-func (m *movingBed) resolvesIn(network, name string) error {
+func (m *movingContainers) resolvesIn(network, name string) error {
 	out, err := m.host.Output("nsenter", "-t", strconv.Itoa(m.pids[name]), "-n", "-m", "-r", "/bin/busybox", "ping", "-c", "1", "-W", "1", "db")
 	if err == nil && !strings.Contains(out, "db ("+m.db[network]+")") {
 		err = errors.New(out)
@@ -78,14 +78,9 @@ func (m *movingBed) resolvesIn(network, name string) error {
 }
 
 // TestNamesAfterDetach: resolv.conf and hosts of a running container follow its networks.
-// TestNamesAfterDetachRouted has the other mode.
 func TestNamesAfterDetach(t *testing.T) {
 	t.Parallel()
-	namesAfterDetach(t, config.ModeBridge)
-}
-
-func namesAfterDetach(t *testing.T, mode string) {
-	m := newMovingBed(startNerdctlNodeInMode(t, mode, upstreamPlugins))
+	m := newMovingContainers(startNerdctlNode(t, nodeOptions{}))
 	for id, flags := range map[string][]string{"plain": nil, "readonly": {"--read-only"}, "wrapped": {"--runc-binary", runcWrapper(t)}} {
 		m.runContainer(testx.Run{ID: id, Labels: networked("network", "front,back"), Flags: flags, Args: []string{"/bin/sleep", "infinity"}})
 		m.awaitNetworks(id, "front* back")

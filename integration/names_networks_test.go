@@ -14,22 +14,22 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// severalBed is two nodes with the networks front and data, the internal ones back and vault, a
+// severalNetworks is two nodes with the networks front and data, the internal ones back and vault, a
 // grant from back to data, and a project in which only a takes part.
-type severalBed struct {
+type severalNetworks struct {
 	*testing.T
 	a, b *node
 	addr map[string]string // by CONTAINER.NETWORK
 }
 
 // member runs a container with glibc, and waits for all its endpoints.
-func (s *severalBed) member(n *node, id, networks, script string, labels ...string) {
+func (s *severalNetworks) member(n *node, id, networks, script string, labels ...string) {
 	s.Helper()
 	n.runContainer(testx.Run{ID: id, Image: debianName, Labels: networked(append(labels, "network", networks)...), Args: []string{"sh", "-c", script + "exec sleep 1d"}})
 	s.awaitNetworks(n, id, networks)
 }
 
-func (s *severalBed) awaitNetworks(n *node, id, networks string) {
+func (s *severalNetworks) awaitNetworks(n *node, id, networks string) {
 	s.Helper()
 	n.eventually(id+" is in "+networks, func() error {
 		var list struct{ Items []endpoint }
@@ -50,7 +50,7 @@ func (s *severalBed) awaitNetworks(n *node, id, networks string) {
 }
 
 // resolves waits for answers given as NAME=CONTAINER.NETWORK, NAME=ADDRESS or, for none, NAME=.
-func (s *severalBed) resolves(n *node, id string, answers ...string) {
+func (s *severalNetworks) resolves(n *node, id string, answers ...string) {
 	s.Helper()
 	var script, want strings.Builder
 	for _, answer := range answers {
@@ -74,7 +74,7 @@ func (s *severalBed) resolves(n *node, id string, answers ...string) {
 func TestNamesInSeveralNetworks(t *testing.T) {
 	t.Parallel()
 	nodes := startClusterOf(t, 2, nodeOptions{images: []testx.Image{debian(t)}})
-	s := &severalBed{T: t, a: nodes[0], b: nodes[1], addr: map[string]string{}}
+	s := &severalNetworks{T: t, a: nodes[0], b: nodes[1], addr: map[string]string{}}
 	a, b := s.a, s.b
 	for _, args := range []string{"create front", "create data", "create back --internal", "create vault --internal", "allow back data"} {
 		a.cli(append([]string{"network"}, strings.Fields(args)...)...)
@@ -114,7 +114,7 @@ func TestNamesInSeveralNetworks(t *testing.T) {
 	}
 }
 
-func (s *severalBed) names() {
+func (s *severalNetworks) names() {
 	a, b := s.a, s.b
 	s.resolves(a, "proxy", "web=web.front", "db=db.back", "my_db=db.back", "db.local.stellar.internal=db.back", "database=db.back", "app=app.back",
 		"shopfront=", "api=", "app.front.stellar.internal=app.front", "db.front.stellar.internal=", "store.data.stellar.internal=store.data", "www.example.test=192.0.2.80")
@@ -141,7 +141,7 @@ func (s *severalBed) names() {
 	a.refuses(4, "no running container", "dns", "query", "--container", "web", "db")
 }
 
-func (s *severalBed) diagnosis() {
+func (s *severalNetworks) diagnosis() {
 	a := s.a
 	for _, way := range []struct{ from, to, source, target string }{
 		{"proxy", "web", "proxy.front", "web.front"}, {"proxy", "app", "proxy.back", "app.back"}, {"app", "proxy", "app.front", "proxy.front"},
@@ -170,7 +170,7 @@ func (s *severalBed) diagnosis() {
 }
 
 // faults breaks proxy's second interface in each way that only a container in several networks has.
-func (s *severalBed) faults() {
+func (s *severalNetworks) faults() {
 	a, back := s.a, s.addr["proxy.back"]
 	pid := strconv.Itoa(a.pidOf("proxy"))
 	for _, f := range []struct{ script, from, to, says string }{

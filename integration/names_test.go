@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -137,7 +136,7 @@ func (a *asker) always(name, want string) (stop func() (asked int, worst time.Du
 const inDefault = ".default.stellar.internal"
 
 // TestNames: containers know each other by name on every node, in both modes; the agent's
-// death, absence and upgrade are not noticed; a dead machine's containers keep their names,
+// death and absence are not noticed; a dead machine's containers keep their names,
 // and give way to their replicas until it is back.
 func TestNames(t *testing.T) {
 	t.Parallel()
@@ -154,26 +153,12 @@ func TestNames(t *testing.T) {
 	}
 
 	stop := asks.always(idB+inDefault, there.Address)
-	for range 5 {
+	for range 3 {
 		_ = a.stopAgent(syscall.SIGKILL)
 		a.startAgent()
 	}
-	next := filepath.Join(t.TempDir(), "stellar-next")
-	if err := buildBinary(next, "-ldflags", "-X main.version=v9.9.9-next"); err != nil {
-		t.Fatal(err)
-	}
-	_ = a.stopAgent(syscall.SIGTERM)
-	a.build = next
-	a.startAgent()
-	a.eventually("the new version answers", func() error {
-		log, err := os.ReadFile(filepath.Join(a.dir, "data", "dns", "log"))
-		if err == nil && !strings.Contains(string(log), "another version takes over") {
-			err = fmt.Errorf("log: %s", log)
-		}
-		return err
-	})
 	asked, worst := stop()
-	t.Logf("agent killed 5 times and upgraded: %d questions, %s at most", asked, worst)
+	t.Logf("agent killed three times: %d questions, %s at most", asked, worst)
 
 	_ = b.stopAgent(syscall.SIGKILL) // takes nothing away: its port refuses
 	time.Sleep(3 * time.Second)

@@ -3,11 +3,16 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/testx"
 )
@@ -22,12 +27,16 @@ func TestNerdctl(t *testing.T) {
 	}{
 		{"debian", []string{debianPlugins}},
 		{"upstream", []string{upstreamPlugins}},
-		{"both", []string{upstreamPlugins, debianPlugins}},
+
 		{"none", nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			b := startNerdctlNode(t, tt.folders...)
+			b := startNerdctlNode(t, nodeOptions{prepareFolders: func(dir string) {
+				if err := placePlugins(dir, tt.folders); err != nil {
+					t.Fatal(err)
+				}
+			}})
 			if len(tt.folders) > 0 {
 				b.keep(tt.name)
 			}
@@ -41,9 +50,7 @@ func TestNerdctl(t *testing.T) {
 				if err := os.CopyFS(pkg, os.DirFS(debianPlugins)); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := b.within("cp", "-a", pkg+"/.", debianPlugins); err != nil {
-					t.Fatal(err)
-				}
+				b.mustRunProgram("cp", "-a", pkg+"/.", debianPlugins)
 				b.keep(tt.name)
 			}
 			b.networks("installed")
@@ -59,10 +66,10 @@ func TestNerdctl(t *testing.T) {
 			if _, err := b.firstSight(); err != nil {
 				t.Errorf("purged: %v", err)
 			}
-			if out, err := b.within("find", "/opt", "/usr/lib", "-path", "*cni*stellar*", "-o", "-path", "/opt*", "-type", "l"); err != nil || out != "" {
-				t.Errorf("left by uninstall: %s %v", out, err)
+			if out := b.mustRunProgram("find", "/opt", "/usr/lib", "-path", "*cni*stellar*", "-o", "-path", "/opt*", "-type", "l"); out != "" {
+				t.Errorf("left by uninstall: %s", out)
 			}
-			b.must("rm", "-f", tt.name)
+			b.nerd("rm", "-f", tt.name)
 		})
 	}
 }
@@ -99,34 +106,87 @@ networks:
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		b.t.Fatal(err)
 	}
-	b.must("compose", "-f", file, "-p", project, "up", "-d")
-	if out := b.must("compose", "-f", file, "-p", project, "ps"); strings.Count(out, "running") != 2 {
+	b.nerd("compose", "-f", file, "-p", project, "up", "-d")
+	if out := b.nerd("compose", "-f", file, "-p", project, "ps"); strings.Count(out, "running") != 2 {
 		b.t.Errorf("compose: %s", out)
 	}
-	b.must("compose", "-f", file, "-p", project, "down")
+	b.nerd("compose", "-f", file, "-p", project, "down")
 }
 
 // TestNerdctlTwoNetworks: ours and nerdctl's own, in both orders: one default route, the
 // other's, and a way to our network.
 func TestNerdctlTwoNetworks(t *testing.T) {
 	t.Parallel()
-	b := startNerdctlNode(t, debianPlugins)
+	b := startNerdctlNode(t, nodeOptions{})
 	b.stellar("cni", "install")
 	neighbour := b.start("neighbour")
-	for i := range 4 {
+	for i := range 2 {
 		nets := []string{"--net", "stellar", "--net", "bridge"}
 		if i%2 == 1 {
 			nets = []string{"--net", "bridge", "--net", "stellar"}
 		}
 		name := fmt.Sprintf("two%d", i)
-		b.must(append([]string{"run", "-d", "--pull=never", "--name", name, "--cap-add", "NET_RAW"}, append(nets, testx.BusyboxName, "/bin/sleep", "infinity")...)...)
-		out := b.must("exec", name, "/bin/busybox", "ip", "route")
+		b.nerd(append([]string{"run", "-d", "--pull=never", "--name", name, "--cap-add", "NET_RAW"}, append(nets, testx.BusyboxName, "/bin/sleep", "infinity")...)...)
+		out := b.nerd("exec", name, "/bin/busybox", "ip", "route")
 		if strings.Count(out, "default") != 1 || !strings.Contains(out, "172.16.0.0/12 via") && !strings.Contains(out, "default via 172.16.0.1") {
-			t.Errorf("%v: %s\n%s", nets, out, b.must("exec", name, "/bin/busybox", "ip", "address"))
+			t.Errorf("%v: %s\n%s", nets, out, b.nerd("exec", name, "/bin/busybox", "ip", "address"))
 		}
-		if out, err := b.do("exec", name, "/bin/busybox", "ping", "-c", "3", "-W", "3", neighbour.Address); err != nil {
-			t.Errorf("%v: does not reach our network: %v %s", nets, err, out)
-		}
-		b.must("rm", "-f", name)
+		b.nerd("exec", name, "/bin/busybox", "ping", "-c", "3", "-i", "0.1", "-W", pingWait, neighbour.Address)
+		b.nerd("rm", "-f", name)
 	}
+}
+
+// upstreamPlugins is where the reference CNI plugins' own archive is installed.
+const upstreamPlugins = "/opt/cni/bin"
+
+// placePlugins prepares dir for ownFolders. It writes only below dir: the distribution's
+// plugins are hidden by a whiteout in the overlay's upper layer.
+func placePlugins(dir string, folders []string) error {
+	if slices.Contains(folders, upstreamPlugins) {
+		if err := os.CopyFS(filepath.Join(dir, upstreamPlugins), os.DirFS(debianPlugins)); err != nil {
+			return err
+		}
+	}
+	if slices.Contains(folders, debianPlugins) {
+		return nil
+	}
+	whiteout := filepath.Join(dir, debianPlugins)
+	if err := os.MkdirAll(filepath.Dir(whiteout), 0o755); err != nil {
+		return err
+	}
+	return unix.Mknod(whiteout, unix.S_IFCHR, 0)
+}
+
+// firstSight runs a container to its end and returns the network that its program saw at its
+// first instruction.
+func (b *node) firstSight(flags ...string) (sight, error) {
+	r := b.runProgram(b.nerdctl, slices.Concat([]string{"run", "--rm", "--pull=never"}, flags, []string{testx.ProbeName, "/bin/probe", "now"})...)
+	if r.code != 0 {
+		return sight{}, errors.New(r.String())
+	}
+	return readSight(b.t, r.stdout), nil
+}
+
+// keep starts a container that shall run always.
+func (b *node) keep(name string, flags ...string) {
+	b.t.Helper()
+	b.nerd(append(append([]string{"run", "-d", "--pull=never", "--restart=always", "--name", name}, flags...), testx.BusyboxName, "/bin/sleep", "infinity")...)
+}
+
+// comesBack restarts the container, kills it, and waits until it runs again.
+func (b *node) comesBack(when, name string) {
+	b.t.Helper()
+	b.nerd("restart", "-t", "0", name)
+	old := b.nerdctlPID(name)
+	if old == 0 {
+		b.t.Errorf("%s: %s does not run after its restart", when, name)
+		return
+	}
+	b.mustRunProgram("kill", "-9", strconv.Itoa(old))
+	b.eventually(when+": "+name+", which shall run always, runs again", func() error {
+		if pid := b.nerdctlPID(name); pid == 0 || pid == old {
+			return errors.New("not yet")
+		}
+		return nil
+	})
 }

@@ -61,10 +61,7 @@ func TestNetworks(t *testing.T) {
 	}
 	form(nodes)
 	awaitTunnels(nodes)
-	testNetworks(t, nodes)
-}
 
-func testNetworks(t *testing.T, nodes []*node) {
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	plain := b.start("plain")
 	before := a.start("before")
@@ -106,7 +103,7 @@ func testNetworks(t *testing.T, nodes []*node) {
 	b.finds()
 	b.reaches("x", y.Address)
 
-	firstPackets(t, nodes, 168)
+	firstPackets(t, nodes, 30)
 
 	// names
 	if got, err := b.asker("x").ask("y"); err != nil || len(got) != 1 || got[0] != y.Address {

@@ -15,7 +15,7 @@ import (
 func TestPublishedByCNI(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, nodeOptions{})
-	b := newCNIBed(n)
+	b := installCNI(n)
 	pod := testx.NewNetNS(t)
 	cnitool := func(ports, verb string) (string, error) {
 		argv := append(b.through(), "env", `CAP_ARGS={"portMappings":[`+ports+`]}`, "CNI_PATH=/opt/cni/bin", "NETCONFPATH=/etc/cni/net.d",

@@ -3,8 +3,6 @@ package integration
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -100,53 +98,39 @@ func TestPublishedBehindFirewalls(t *testing.T) {
 // TestPublishedByNerdctl: -p under both nets, and `stellar run`.
 func TestPublishedByNerdctl(t *testing.T) {
 	t.Parallel()
-	b := startNerdctlNode(t, upstreamPlugins)
+	b := startNerdctlNode(t, nodeOptions{})
 	b.stellar("cni", "install")
-	// The agent reads the ports there, and does not see the folders that containerd has.
-	data := []string{"--data-root", filepath.Join(b.folders, "data")}
 	program := []string{testx.ProbeName, "/bin/probe", "serve", "0.0.0.0:7000"}
 	start := func(name string, flags ...string) {
 		t.Helper()
-		b.must(slices.Concat(data, []string{"run", "-d", "--pull=never", "--name", name}, flags, program)...)
+		b.nerd(slices.Concat([]string{"run", "-d", "--pull=never", "--name", name}, flags, program)...)
 	}
 	start("label", "-p", "8081:7000", "--net", "none", "-l", "stellar.io/network=true")
 	b.answers(b.outside, "192.0.2.1:8081")
 	start("cni", "-p", "8082:7000", "--net", "stellar") // nerdctl listens there, too
 	b.answers(b.outside, "192.0.2.1:8082")
-	b.must(append(data, "kill", "--signal", "WINCH", "cni")...) // nerdctl sends a DEL first, but the program goes on.
+	b.nerd("kill", "--signal", "WINCH", "cni") // nerdctl sends a DEL first, but the program goes on.
 	b.answers(b.outside, "192.0.2.1:8082")
 	_ = b.stopAgent(syscall.SIGKILL) // The error is the signal.
-	b.must(append(data, "kill", "--signal", "WINCH", "cni")...)
+	b.nerd("kill", "--signal", "WINCH", "cni")
 	b.startAgent()
 	b.awaitReady()
 	b.answers(b.outside, "192.0.2.1:8082")
-	if out, err := b.do(slices.Concat(data, []string{"run", "--rm", "--pull=never", "-p", "8081:7000", "--net", "stellar"}, program)...); err == nil || !strings.Contains(err.Error(), "container default/label publishes it") {
-		t.Errorf("a port that is taken: %v\n%s", err, out)
+	taken := b.runProgram(b.nerdctl, append([]string{"run", "--rm", "--pull=never", "-p", "8081:7000", "--net", "stellar"}, program...)...)
+	if taken.code == 0 || !strings.Contains(taken.stderr, "container default/label publishes it") {
+		t.Errorf("a port that is taken: %v", taken)
 	}
 
-	bin := filepath.Join(b.folders, "bin")
-	if err := os.Mkdir(bin, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(b.nerdctl, filepath.Join(bin, "nerdctl")); err != nil {
-		t.Fatal(err)
-	}
-	run := func(args ...string) (string, error) {
-		t.Helper()
-		flags := []string{"env", "STELLAR_ADDRESS=unix://" + filepath.Join(b.dir, "run", "stellar.sock"), "PATH=" + bin + ":/usr/sbin:/usr/bin:/sbin:/bin", binary, "run", "--address", b.containerd.Address, "--cgroup-manager", "cgroupfs", "--pull=never"}
-		return b.within(slices.Concat(flags, data, args)...)
-	}
-	if out, err := run(append([]string{"-d", "--name", "run", "-p", "8083:7000"}, program...)...); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	b.stellar(append([]string{"run", "--pull=never", "-d", "--name", "run", "-p", "8083:7000"}, program...)...)
 	b.answers(b.outside, "192.0.2.1:8083")
-	if _, err := run("--rm", "--network", "nowhere", testx.BusyboxName, "/bin/busybox", "true"); err == nil || !strings.Contains(err.Error(), "create it with `stellar network create nowhere`") {
-		t.Errorf("a network that does not exist: %v", err)
+	unknown := b.output(b.runCommand("--rm", "--network", "nowhere", testx.BusyboxName, "/bin/busybox", "true"))
+	if unknown.code == 0 || !strings.Contains(unknown.stderr, "create it with `stellar network create nowhere`") {
+		t.Errorf("a network that does not exist: %v", unknown)
 	}
-	if out, err := run("--rm", testx.BusyboxName, "/bin/busybox", "sh", "-c", "exit 42"); err == nil || !strings.Contains(err.Error(), "exit status 42") {
-		t.Errorf("the exit code is not the program's: %v\n%s", err, out)
+	if r := b.output(b.runCommand("--rm", testx.BusyboxName, "/bin/busybox", "sh", "-c", "exit 42")); r.code != 42 {
+		t.Errorf("the exit code is not the program's: %v", r)
 	}
-	b.must(append(data, "rm", "-f", "label", "cni", "run")...)
+	b.nerd("rm", "-f", "label", "cni", "run")
 	b.eventually("no port answers", func() error {
 		for _, at := range []string{"192.0.2.1:8081", "192.0.2.1:8083"} {
 			if out, err := b.outside.Output("timeout", "2", probe, "call", at); err == nil {

@@ -176,6 +176,7 @@ func TestHold(t *testing.T) {
 	t.Parallel()
 	for _, version := range testx.Versions() {
 		t.Run("containerd"+string(version), func(t *testing.T) {
+			t.Parallel()
 			n := startHoldNode(t, version)
 			for range 5 {
 				n.awaitHeld()
@@ -185,6 +186,16 @@ func TestHold(t *testing.T) {
 				burst.Go(func() { n.lookAsClaimed(fmt.Sprint("many", i)) })
 			}
 			burst.Wait()
+			n.eventually("the programs have left nothing behind", func() error {
+				if left := n.endpoints(); len(left) > 0 {
+					return fmt.Errorf("endpoints: %v", left)
+				}
+				if links := n.host.Run(t, "ip", "-o", "link", "show", "type", "veth"); strings.Contains(links, "alias") {
+					return errorText(links)
+				}
+				return nil
+			})
+			n.checked()
 		})
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/base/config"
 )
 
 // damage is a command that breaks the host's network, and an address that container a then cannot reach.
@@ -24,6 +26,18 @@ func bridgeDamage(a, b endpoint) []damage {
 		{"bridge deleted", b.Address, []string{"ip", "link", "delete", "stellar0"}},
 		{"rules flushed", "192.0.2.254", []string{"nft", "flush", "ruleset"}},
 		{"forwarding off", "192.0.2.254", []string{"sysctl", "-qw", "net.ipv4.conf.stellar0.forwarding=0", "net.ipv4.conf.eth0.forwarding=0"}},
+	}
+}
+
+func routedDamage(a, b endpoint) []damage {
+	return []damage{
+		{"host route deleted", b.Address, []string{"ip", "route", "del", a.Address}},
+		{"host route of the other deleted", b.Address, []string{"ip", "route", "del", b.Address}},
+		{"neighbour wrong", b.Address, []string{"ip", "neigh", "replace", b.Address, "lladdr", "02:00:00:00:00:99", "dev", b.HostIfname, "nud", "permanent"}},
+		{"host end down", b.Address, []string{"ip", "link", "set", a.HostIfname, "down"}},
+		{"forwarding off", "192.0.2.254", []string{"sysctl", "-qw", "net.ipv4.conf." + a.HostIfname + ".forwarding=0", "net.ipv4.conf.eth0.forwarding=0"}},
+		{"rules flushed", "192.0.2.254", []string{"nft", "flush", "ruleset"}},
+		{"all routes of ours flushed", b.Address, []string{"ip", "route", "flush", "proto", "147"}},
 	}
 }
 
@@ -53,19 +67,24 @@ func (n *node) repairsRoutes() (took time.Duration) {
 	return time.Since(start)
 }
 
-// TestRepair: the agent repairs its links, addresses, routes, rules and sysctls.
+// TestRepair: in each mode, the agent repairs its links, addresses, routes, rules and sysctls.
 func TestRepair(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, nodeOptions{})
-	a, b := n.start("a"), n.start("b")
-	for _, d := range bridgeDamage(a, b) {
-		n.repairs(d)
-	}
-	n.repairsRoutes()
-	n.repairsMAC("a", b.Address)
-	n.bringsRoutesBack("a")
-	if out := n.cli("events"); !strings.Contains(out, "repair") {
-		t.Errorf("no repair among the events:\n%s", out)
+	for mode, damageOf := range map[string]func(a, b endpoint) []damage{config.ModeBridge: bridgeDamage, config.ModeRouted: routedDamage} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			n := startNode(t, nodeOptions{mode: mode})
+			a, b := n.start("a"), n.start("b")
+			for _, d := range damageOf(a, b) {
+				n.repairs(d)
+			}
+			n.repairsRoutes()
+			n.repairsMAC("a", b.Address)
+			n.bringsRoutesBack("a")
+			if out := n.cli("events"); !strings.Contains(out, "repair") {
+				t.Errorf("no repair among the events:\n%s", out)
+			}
+		})
 	}
 }
 
@@ -119,7 +138,15 @@ func (n *node) repairsMAC(id, reach string) {
 // TestCleanup takes everything down, and nothing else does.
 func TestCleanup(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, nodeOptions{noAgent: true})
+	for _, mode := range []string{config.ModeBridge, config.ModeRouted} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			testCleanup(t, startNode(t, nodeOptions{mode: mode, noAgent: true}))
+		})
+	}
+}
+
+func testCleanup(t *testing.T, n *node) {
 	before := n.fingerprint()
 	n.startAgent("--init")
 	a := n.start("a")
@@ -144,5 +171,5 @@ func TestCleanup(t *testing.T) {
 	if e := n.await("a", "attached"); e.Address != a.Address {
 		t.Errorf("address %s, want %s", e.Address, a.Address)
 	}
-	n.reaches("a", "172.16.0.1")
+	n.reaches("a", "192.0.2.254")
 }

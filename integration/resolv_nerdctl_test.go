@@ -7,12 +7,9 @@ import (
 	"testing"
 )
 
-// TestResolvNerdctl: nerdctl mounts files of its own, asked or not. What its user asked for
+// checkResolvNerdctl: nerdctl mounts files of its own, asked or not. What its user asked for
 // stays, and the rest is ours.
-func TestResolvNerdctl(t *testing.T) {
-	t.Parallel()
-	b := startNerdctlNode(t, debianPlugins)
-	b.stellar("cni", "install")
+func checkResolvNerdctl(t *testing.T, b *node) {
 	own := filepath.Join(b.folders, "own")
 	if err := os.WriteFile(own, []byte("nameserver 192.0.2.77\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -32,12 +29,9 @@ func TestResolvNerdctl(t *testing.T) {
 		{"off", append(label, "-l", "stellar.io/dns=false"), nil, "tellar"},
 		{"cni", []string{"--net", "stellar"}, []string{gateway, " cni ", "# stellar"}, "<nerdctl>"},
 	} {
-		out, err := b.do(append(append([]string{"run", "--rm", "--pull=never", "--name", tc.name}, tc.flags...),
+		out := b.nerd(append(append([]string{"run", "--rm", "--pull=never", "--name", tc.name}, tc.flags...),
 			"docker.io/stellar/busybox:test", "cat", "/etc/resolv.conf", "/etc/hosts")...)
-		if err != nil {
-			t.Errorf("%s: %v", tc.name, err)
-			continue
-		}
+
 		for _, want := range tc.has {
 			if !strings.Contains(out, want) {
 				t.Errorf("%s: no %q in\n%s", tc.name, want, out)
@@ -46,6 +40,6 @@ func TestResolvNerdctl(t *testing.T) {
 		if tc.hasNot != "" && strings.Contains(out, tc.hasNot) {
 			t.Errorf("%s: %q is in\n%s", tc.name, tc.hasNot, out)
 		}
-		t.Logf("%s:\n%s", tc.name, out)
+
 	}
 }

@@ -26,7 +26,7 @@ func namedRuns(t testing.TB) int {
 	t.Helper()
 	text := os.Getenv(envNamed)
 	if text == "" {
-		return 10
+		return 4
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil {

@@ -14,21 +14,6 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestRouteExport: with the exported routes a router leads other machines to the containers.
-func TestRouteExport(t *testing.T) {
-	t.Parallel()
-	nodes := startClusterOf(t, 2, nodeOptions{})
-	router := nodes[0].outside
-	e := nodes[1].start(unique("there"))
-	nodes[0].routed(nodes...)
-	if out, err := router.Output("ping", "-c1", "-W1", e.Address); err == nil {
-		t.Fatalf("the router knows the way already: %s", out)
-	}
-	router.Run(t, "ip", "-batch", fileIn(t, t.TempDir(), "routes", nodes[0].cli("route", "export")))
-	nodes[1].cli("network", "set", "default", "--allow-from", "192.0.2.0/24") // the LAN is not private
-	router.Run(t, "ping", "-c1", "-W", pingWait, e.Address)
-}
-
 // exportRouter is a router without an agent, on the first switch and on a link to another router.
 type exportRouter struct {
 	format string

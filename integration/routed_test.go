@@ -12,17 +12,11 @@ import (
 // routedGateway is what containers without a bridge have for a gateway.
 const routedGateway = "169.254.1.1"
 
-// startRouted makes a node in routed mode.
-func startRouted(t testing.TB) *node {
-	t.Helper()
-	return startNode(t, nodeOptions{mode: config.ModeRouted})
-}
-
 // TestRouted: containers of a node without a bridge have their network's prefix length, reach each other,
 // their host and the world, and are reached, under their own addresses.
 func TestRouted(t *testing.T) {
 	t.Parallel()
-	n := startRouted(t)
+	n := startNode(t, nodeOptions{mode: config.ModeRouted})
 	a, b := n.start("a"), n.start("b")
 	if a.Address != "172.16.0.1" || b.Address != "172.16.0.2" {
 		t.Errorf("addresses %s and %s: none is kept for a gateway", a.Address, b.Address)
@@ -98,16 +92,4 @@ func (n *node) finds() {
 		}
 		return nil
 	})
-}
-
-func routedDamage(a, b endpoint) []damage {
-	return []damage{
-		{"host route deleted", b.Address, []string{"ip", "route", "del", a.Address}},
-		{"host route of the other deleted", b.Address, []string{"ip", "route", "del", b.Address}},
-		{"neighbour wrong", b.Address, []string{"ip", "neigh", "replace", b.Address, "lladdr", "02:00:00:00:00:99", "dev", b.HostIfname, "nud", "permanent"}},
-		{"host end down", b.Address, []string{"ip", "link", "set", a.HostIfname, "down"}},
-		{"forwarding off", "192.0.2.254", []string{"sysctl", "-qw", "net.ipv4.conf." + a.HostIfname + ".forwarding=0", "net.ipv4.conf.eth0.forwarding=0"}},
-		{"rules flushed", "192.0.2.254", []string{"nft", "flush", "ruleset"}},
-		{"all routes of ours flushed", b.Address, []string{"ip", "route", "flush", "proto", "147"}},
-	}
 }

@@ -90,6 +90,7 @@ func TestRouterAgent(t *testing.T) {
 		t.Errorf("the routes were not adopted:\n%s", log)
 	}
 
+	routesNetworkOutsideRange(t, s, a, b)
 	gw.refuses(7, "infrastructure router", "node", "ls")
 	a.cli("node", "rm", "gw", "--yes")
 	gw.eventually("the router hears of its removal", func() error {
@@ -132,4 +133,24 @@ func openToLAN(t *testing.T, s testx.Switches, control *node, target endpoint, j
 	}
 	control.cli(strings.Fields(command[1])...)
 	s.Outside.Run(t, "ping", "-c", "1", "-w", pingWait, target.Address)
+}
+
+// routesNetworkOutsideRange checks that the router routes a network outside the cluster's range while that network exists.
+func routesNetworkOutsideRange(t *testing.T, s testx.Switches, a, b *node) {
+	a.cli("network", "create", "big", "--subnet", "10.99.0.0/16")
+	ea := a.in("big", "big-a")
+	a.firstReply("big-a", b.in("big", "big-b").Address)
+	if out := s.Router.Run(t, "ip", "route"); !strings.Contains(out, "blackhole 10.99.0.0/16") {
+		t.Errorf("the router has no blackhole for the network:\n%s", out)
+	}
+	if out := a.cli("endpoint", "inspect", "big-a"); strings.Contains(out, "172.16.") {
+		t.Errorf("%s is shown with the default network's subnet or gateway:\n%s", ea.Address, out)
+	}
+	a.cli("network", "rm", "--force", "--yes", "big")
+	a.eventually("router and nodes forget the network", func() error {
+		if out := s.Router.Run(t, "ip", "route") + a.host.Run(t, "ip", "route") + b.host.Run(t, "ip", "route"); strings.Contains(out, "10.99.") {
+			return errorText(out)
+		}
+		return nil
+	})
 }

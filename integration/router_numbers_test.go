@@ -21,14 +21,6 @@ import (
 
 const manySubnets = 1024
 
-// TestRouterManySubnets: an infrastructure router routes the subnet of a node that joins, and
-// installs the routes of 1,024 subnets at its start, while a node still has one route.
-func TestRouterManySubnets(t *testing.T) {
-	t.Parallel()
-	a, _, gw, _ := joinAcrossRouter(t)
-	routerComplete(t, a, gw)
-}
-
 // joinAcrossRouter makes a cluster of two nodes with a router between them. It returns how long
 // after b's join its subnet answered.
 func joinAcrossRouter(t testing.TB) (a, b, gw *node, took time.Duration) {

@@ -13,87 +13,58 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// runBed is a node on which a user types `stellar run`.
-type runBed struct{ *node }
-
-// runServer is a container's image and command. It answers at port 7000.
-var runServer = []string{testx.ProbeName, "/bin/probe", "serve", "0.0.0.0:7000"}
-
-func newRunBed(t *testing.T) runBed {
-	t.Helper()
-	b := runBed{startNerdctlNode(t, upstreamPlugins)}
-	if err := os.Mkdir(b.tmp(), 0o700); err != nil {
-		t.Fatal(err)
+// runCommand prepares `stellar run`. Its temporary files go to runTempDir.
+func (n *node) runCommand(args ...string) *exec.Cmd {
+	n.t.Helper()
+	if err := os.MkdirAll(n.runTempDir(), 0o700); err != nil {
+		n.t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if ids := b.lines("ps", "-aq"); len(ids) > 0 {
-			b.lines(append([]string{"rm", "-f"}, ids...)...)
-		}
-	})
-	return b
+	cmd := n.command("/", binary, append([]string{"run", "--pull=never"}, args...)...)
+	cmd.Env = append(cmd.Env, "TMPDIR="+n.runTempDir())
+	return cmd
 }
 
-func (b runBed) tmp() string { return filepath.Join(b.folders, "tmp") }
+func (n *node) runTempDir() string { return filepath.Join(n.folders, "tmp") }
 
-// dataRoot is where the agent, which does not have containerd's folders, sees nerdctl's state.
-func (b runBed) dataRoot() string { return "--data-root=" + filepath.Join(b.folders, "data") }
-
-// lines runs nerdctl and returns its output without its warnings.
-func (b runBed) lines(args ...string) []string {
-	b.t.Helper()
-	lines := strings.Split(b.must(append([]string{b.dataRoot()}, args...)...), "\n")
-	return slices.DeleteFunc(lines, func(l string) bool { return l == "" || strings.Contains(l, "level=warning") })
-}
-
-// line returns the command line of `stellar run` with the given arguments.
-func (b runBed) line(args ...string) []string {
-	return append([]string{
-		"env", "STELLAR_ADDRESS=unix://" + filepath.Join(b.node.dir, "run", "stellar.sock"), "TMPDIR=" + b.tmp(),
-		"PATH=" + filepath.Dir(b.nerdctl) + ":/usr/sbin:/usr/bin:/sbin:/bin",
-		binary, "run", "--address", b.containerd.Address, "--cgroup-manager", "cgroupfs", b.dataRoot(), "--pull=never",
-	}, args...)
-}
-
-// stellarRun returns the output and the exit code of `stellar run`.
-func (b runBed) stellarRun(args ...string) (out string, code int) {
-	b.t.Helper()
-	out, err := b.within(b.line(args...)...)
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return out, exit.ExitCode()
-	}
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	return out, 0
-}
-
-// serve starts runServer in the background.
-func (b runBed) serve(name string, flags ...string) {
-	b.t.Helper()
-	if out, code := b.stellarRun(slices.Concat([]string{"-d", "--name", name}, flags, runServer)...); code != 0 || strings.Contains(out, "stellar:") {
-		b.t.Fatalf("%s: exit code %d\n%s", name, code, out)
-	}
-}
-
-// wantOnly waits until exactly these containers exist, and `stellar run` has no temporary file.
-func (b runBed) wantOnly(names ...string) {
-	b.t.Helper()
-	b.eventually(fmt.Sprint("the containers are ", names), func() error {
-		if left, err := os.ReadDir(b.tmp()); err != nil || len(left) > 0 {
+// awaitOnlyContainers waits until exactly these containers exist, and `stellar run` has no temporary file.
+func (n *node) awaitOnlyContainers(names ...string) {
+	n.t.Helper()
+	n.eventually(fmt.Sprint("the containers are ", names), func() error {
+		if left, err := os.ReadDir(n.runTempDir()); err != nil || len(left) > 0 {
 			return errors.Join(fmt.Errorf("temporary files: %v", left), err)
 		}
-		if got := slices.Sorted(slices.Values(b.lines("ps", "-a", "--format", "{{.Names}}"))); !slices.Equal(got, names) {
-			return fmt.Errorf("they are %v", got)
-		}
-		return nil
+		return sameNames(slices.Sorted(strings.FieldsSeq(n.nerd("ps", "-a", "--format", "{{.Names}}"))), names...)
 	})
 }
 
-func TestRunRejected(t *testing.T) {
+// TestRun types `stellar run` on a node with nerdctl.
+func TestRun(t *testing.T) {
 	t.Parallel()
-	b := newRunBed(t)
-	b.cli("network", "create", "back")
-	b.serve("first", "-n", "default", "-p", "8080:7000")
+	n := startNerdctlNode(t, nodeOptions{})
+	n.cli("network", "create", "front", "--subnet", "10.98.0.0/16", "--subnet-prefix", "24")
+	n.cli("network", "create", "back", "--subnet", "10.99.0.0/16", "--subnet-prefix", "24")
+	checkRunInNetworks(t, n)
+	checkRunRejected(t, n)
+	checkStartOfRejected(t, n)
+}
+
+// checkRunInNetworks checks that the flags for networks take effect, and that the exit code is the program's.
+func checkRunInNetworks(t *testing.T, n *node) {
+	r := n.output(n.runCommand("--rm", "--selinux-enabled=false", "--network", "front", "--network", "back", "--ip", "10.98.0.77", "--mac-address", "02:00:00:00:00:42",
+		testx.BusyboxName, "sh", "-c", "until ip addr show eth1 | grep -q 10.99; do sleep 0.1; done; ip addr show eth0; exit 42"))
+	hasAddresses := strings.Contains(r.stdout, "inet 10.98.0.77/") && strings.Contains(r.stdout, "ether 02:00:00:00:00:42")
+	if r.code != 42 || !hasAddresses || strings.Contains(r.String(), "stellar:") {
+		t.Error(r)
+	}
+	n.awaitOnlyContainers()
+}
+
+// checkRunRejected checks that a container without its network is removed, and that the reason is printed once.
+func checkRunRejected(t *testing.T, n *node) {
+	first := n.output(n.runCommand("-d", "--name", "first", "-n", "default", "-p", "8080:7000", testx.ProbeName, "/bin/probe", "serve", "0.0.0.0:7000"))
+	if first.code != 0 || strings.Contains(first.String(), "stellar:") {
+		t.Fatal(first)
+	}
 	const taken = "cannot get its network: host port 8080/tcp is taken: container default/first publishes it"
 	sleep := []string{testx.BusyboxName, "sleep", "infinity"}
 	for _, tt := range []struct {
@@ -103,31 +74,36 @@ func TestRunRejected(t *testing.T) {
 		{"--name third -p 8080:80", "container third " + taken},
 		{"--rm --name fourth --net default,back -l stellar.io/ip.back=192.0.2.77", "container fourth cannot get its network: network back: address 192.0.2.77 is not in this node's subnet"},
 	} {
-		out, code := b.stellarRun(append(strings.Fields(tt.flags), sleep...)...)
-		if code == 0 || strings.HasPrefix(tt.flags, "-d") && code != 5 || strings.Count(out, tt.reason) != 1 || strings.Contains(out, "stellar: warning") {
-			t.Errorf("%s: exit code %d, want %q once in:\n%s", tt.flags, code, tt.reason, out)
+		r := n.output(n.runCommand(append(strings.Fields(tt.flags), sleep...)...))
+		wrongCode := r.code == 0 || strings.HasPrefix(tt.flags, "-d") && r.code != 5
+		if wrongCode || strings.Count(r.String(), tt.reason) != 1 || strings.Contains(r.String(), "stellar: warning") {
+			t.Errorf("%s: want %q once, got %v", tt.flags, tt.reason, r)
 		}
-		b.wantOnly("first")
+		n.awaitOnlyContainers("first")
 	}
+
 	// The reader of the output is gone when the watcher writes the reason.
-	closedPipe := []string{"sh", "-c", `"$@" 2>&1 | true`, "sh"}
-	if _, err := b.within(append(closedPipe, b.line(append([]string{"-p", "8080:80"}, sleep...)...)...)...); err != nil {
-		t.Fatal(err)
-	}
-	b.wantOnly("first")
-	b.lines("restart", "-t", "0", "first")
-	b.answers(b.outside, "192.0.2.1:8080")
+	const closedPipe = `TMPDIR=$1 "$0" run --pull=never -p 8080:80 "$2" sleep infinity 2>&1 | true`
+	n.mustRunProgram("sh", "-c", closedPipe, binary, n.runTempDir(), testx.BusyboxName)
+	n.awaitOnlyContainers("first")
+	n.nerd("restart", "-t", "0", "first")
+	n.answers(n.outside, "192.0.2.1:8080")
 }
 
-func TestRunNetworks(t *testing.T) {
-	t.Parallel()
-	b := newRunBed(t)
-	b.cli("network", "create", "front", "--subnet", "10.98.0.0/16", "--subnet-prefix", "24")
-	b.cli("network", "create", "back", "--subnet", "10.99.0.0/16", "--subnet-prefix", "24")
-	out, code := b.stellarRun("--rm", "--selinux-enabled=false", "--network", "front", "--network", "back", "--ip", "10.98.0.77", "--mac-address", "02:00:00:00:00:42",
-		testx.BusyboxName, "sh", "-c", "until ip addr show eth1 | grep -q 10.99; do sleep 0.1; done; ip addr show eth0; exit 42")
-	if code != 42 || !strings.Contains(out, "inet 10.98.0.77/") || !strings.Contains(out, "ether 02:00:00:00:00:42") || strings.Contains(out, "stellar:") {
-		t.Errorf("exit code %d\n%s", code, out)
+// checkStartOfRejected checks that a rejected container that an earlier command has created is stopped, not removed.
+func checkStartOfRejected(t *testing.T, n *node) {
+	d := n.project("shop", composeServer+"services: {web: {<<: *server, restart: always}}\n")
+	d.compose("up", "-d")
+	id := n.endpointsOf("shop-web-1")[0].Container
+	d.compose("stop")
+	if _, err := n.containerd.Ctr("containers", "label", id, "stellar.io/mtu=1"); err != nil {
+		t.Fatal(err)
 	}
-	b.wantOnly()
+	n.await(id, "rejected")
+	if r := d.try("start"); r.code != 5 || !strings.Contains(r.stderr, "shop-web-1 cannot get its network") || !strings.Contains(r.stderr, "stellar.io/mtu") {
+		t.Errorf("start: %v", r)
+	}
+	if info, err := n.containerd.Ctr("containers", "info", id); err != nil || !strings.Contains(info, `explicitly-stopped": "true"`) {
+		t.Errorf("the container is gone, or will restart: %v\n%s", err, info)
+	}
 }

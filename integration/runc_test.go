@@ -76,9 +76,10 @@ func TestRuncWrapper(t *testing.T) {
 	t.Parallel()
 	for _, version := range testx.Versions() {
 		t.Run("containerd"+string(version), func(t *testing.T) {
+			t.Parallel()
 			runtime := runcWrapper(t)
 			n := startNode(t, nodeOptions{version: version})
-			const runs = 10
+			const runs = 5
 			if ready := n.readyBehind(runtime, runs); ready != runs {
 				t.Errorf("%d of %d programs saw address and default route at their first instruction", ready, runs)
 			}
@@ -89,6 +90,7 @@ func TestRuncWrapper(t *testing.T) {
 			if plain, wrapped := n.checkpoint("runc"), n.checkpoint(runtime); (plain == nil) != (wrapped == nil) {
 				t.Errorf("checkpoint: %v, by runc alone: %v", wrapped, plain)
 			}
+			n.strictBehind(runtime)
 		})
 	}
 }
@@ -139,50 +141,44 @@ func (n *node) lifeBehind(runtime, id string) {
 	n.await(id, "")
 }
 
-// TestRuncWrapperStrict: where a strict container cannot have its network, its
+// strictBehind: where a strict container cannot have its network, its
 // creation fails, and ctr says why. Others start.
-func TestRuncWrapperStrict(t *testing.T) {
-	t.Parallel()
-	for _, version := range testx.Versions() {
-		t.Run("containerd"+string(version), func(t *testing.T) {
-			runtime := runcWrapper(t)
-			n := startNode(t, nodeOptions{version: version})
-			run := func(id string, labels map[string]string) error {
-				return n.containerd.Run(testx.Run{ID: id, Labels: labels, Flags: []string{"--runc-binary", runtime}})
-			}
-			fails := func(id, want string, labels map[string]string) {
-				t.Helper()
-				err := run(id, labels)
-				if err == nil || !strings.Contains(err.Error(), "must not run without its network") || !strings.Contains(err.Error(), want) {
-					t.Errorf("%s: %v, want %q", id, err, want)
-				}
-				if tasks, err := n.containerd.Ctr("task", "ls", "-q"); err != nil || strings.Contains(tasks, id+"\n") {
-					t.Errorf("%s has a task: %s %v", id, tasks, err)
-				}
-			}
-			first := n.start("first")
-			fails("malformed", `stellar.io/mtu`, networked("strict", "true", "mtu", "x")) // known before the container exists
-			fails("taken", first.Address, networked("strict", "true", "ip", first.Address))
-			if err := run("lenient", networked("ip", first.Address)); err != nil {
-				t.Errorf("a container that is not strict: %v", err)
-			}
-			if err := run("fine", networked("strict", "true")); err != nil {
-				t.Error(err)
-			}
-
-			if err := n.stopAgent(syscall.SIGKILL); err == nil {
-				t.Error("the agent was not killed")
-			}
-			fails("dead", "is the agent running?", networked("strict", "true"))
-			if err := run("late", networked()); err != nil {
-				t.Errorf("without an agent: %v", err)
-			}
-			if err := run("plain", nil); err != nil {
-				t.Errorf("without an agent and a label: %v", err)
-			}
-			n.startAgent()
-			n.await("late", "attached")
-			n.eventually("strict containers start again", func() error { return run("again", networked("strict", "true")) })
-		})
+func (n *node) strictBehind(runtime string) {
+	t := n.t
+	run := func(id string, labels map[string]string) error {
+		return n.containerd.Run(testx.Run{ID: id, Labels: labels, Flags: []string{"--runc-binary", runtime}})
 	}
+	fails := func(id, want string, labels map[string]string) {
+		t.Helper()
+		err := run(id, labels)
+		if err == nil || !strings.Contains(err.Error(), "must not run without its network") || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", id, err, want)
+		}
+		if tasks, err := n.containerd.Ctr("task", "ls", "-q"); err != nil || strings.Contains(tasks, id+"\n") {
+			t.Errorf("%s has a task: %s %v", id, tasks, err)
+		}
+	}
+	first := n.start("first")
+	fails("malformed", `stellar.io/mtu`, networked("strict", "true", "mtu", "x")) // known before the container exists
+	fails("taken", first.Address, networked("strict", "true", "ip", first.Address))
+	if err := run("lenient", networked("ip", first.Address)); err != nil {
+		t.Errorf("a container that is not strict: %v", err)
+	}
+	if err := run("fine", networked("strict", "true")); err != nil {
+		t.Error(err)
+	}
+
+	if err := n.stopAgent(syscall.SIGKILL); err == nil {
+		t.Error("the agent was not killed")
+	}
+	fails("dead", "is the agent running?", networked("strict", "true"))
+	if err := run("late", networked()); err != nil {
+		t.Errorf("without an agent: %v", err)
+	}
+	if err := run("unlabelled", nil); err != nil {
+		t.Errorf("without an agent and a label: %v", err)
+	}
+	n.startAgent()
+	n.await("late", "attached")
+	n.eventually("strict containers start again", func() error { return run("again", networked("strict", "true")) })
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -93,6 +94,7 @@ func (c *scenarioCluster) install(node, hostNumber int) {
 	m.name, m.resolvConf = n.Name, writeConfig(c.t, "nameserver "+routerAddress)
 	if n.Nerdctl {
 		m.nerdctl = testx.Nerdctl(c.t)
+		m.env = m.userEnv(m.nerdctl)
 	}
 	if n.Docker {
 		m.useDocker(daemon)
@@ -115,7 +117,11 @@ func (m *scenarioNode) do(args ...string) (string, error) {
 	if m.daemon != nil {
 		return m.daemon.do(args...)
 	}
-	return m.node.do(args...)
+	r := m.runProgram(m.nerdctl, args...)
+	if r.code != 0 {
+		return "", fmt.Errorf("nerdctl %s: %v", strings.Join(args, " "), r)
+	}
+	return r.stdout, nil
 }
 
 // pid returns the process of a container of nerdctl or Docker, 0 if it does not run.

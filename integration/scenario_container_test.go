@@ -168,7 +168,7 @@ type composeNetwork struct {
 func (c *scenarioCluster) project(node int) *composeDir {
 	m := c.nodes[node]
 	if m.project == nil {
-		m.useNerdctl()
+		m.removeAtEnd()
 		m.project = m.node.project(scenario.ProjectName, c.composeFile())
 	}
 	return m.project

@@ -21,6 +21,7 @@ import (
 // TestScenario builds random clusters, lets events happen to them, and compares who reaches whom
 // with the model (testdata/README.md). STELLAR_SEED replaces the fixed seeds.
 func TestScenario(t *testing.T) {
+	t.Parallel()
 	runScenarios(t, scenario.Generate, chosenSeeds(t, scenario.FixedSeeds[:scenario.SeedsInCI]))
 }
 
@@ -59,9 +60,6 @@ func runScenarios(t *testing.T, generate func(seed uint64, events int) scenario.
 			runScenario(t, seed, s, build)
 		})
 	}
-	t.Cleanup(func() {
-		faults.Report(t, faults.RealContainerd, "random clusters and events", "%d clusters with %d events each agree with the model", len(seeds), scenario.Events)
-	})
 }
 
 // runScenario stops at the first step after which the cluster differs from the model.

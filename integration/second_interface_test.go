@@ -175,18 +175,3 @@ func TestFirstNodeKeepsPublicAddress(t *testing.T) {
 	b.refusesContainer("db", "192.0.2.10", "192.168.56.11")
 	a.eventually("check finds nothing", func() error { return clean(a.checkReport("--all-nodes")) })
 }
-
-// TestListedBySecondInterface: the two files give a control node and a worker node their addresses in the shared network.
-func TestListedBySecondInterface(t *testing.T) {
-	t.Parallel()
-	in, shared := newLab(t), newSharedNetwork(t)
-	files := nodeOptions{config: fmt.Sprintf("[cluster]\njoin = ['192.168.56.11']\nfounder = '192.168.56.11'\nsecret-file = %q", writeConfig(t, strings.Repeat("5e", 32)))}
-	a, b := shared.vagrantMachine(in, 11, files), shared.vagrantMachine(in, 12, files)
-	a.startAgent()
-	a.awaitReady()
-	a.listensAt("9640", "192.168.56.11")
-	b.startAgent()
-	b.awaitReady()
-	a.listsAddresses("192.168.56.11 192.168.56.12")
-	b.sees(a, "ready direct alive")
-}

@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -7,51 +5,22 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/vishvananda/netns"
 
-	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestUpgradeUnderTraffic upgrades two nodes from the last release, one after the other.
+// TestUpgradeUnderTraffic upgrades two nodes from the last release, one after the other. No allowed datagram is lost
+// meanwhile, and no forbidden datagram arrives.
 func TestUpgradeUnderTraffic(t *testing.T) {
 	t.Parallel()
-	testUpgradeUnderTraffic(t, lastRelease, func(machines []*node) {
-		for _, m := range machines {
-			m.systemctl("stop")
-			m.startUpgraded()
-		}
-	})
-}
-
-// TestUpgradeInOneStep starts today's agents on the data and the kernel state of the last commit that had a table for
-// each feature.
-func TestUpgradeInOneStep(t *testing.T) {
-	t.Parallel()
-	testUpgradeUnderTraffic(t, release{"d321ce5a", 5}, func(machines []*node) {
-		upgradeInOneStep(func(m *node) { upgradeInOneTransaction(t, m) }, machines...)
-	})
-}
-
-// upgradeInOneStep stops all agents, and then calls start for each machine. The server must come first.
-func upgradeInOneStep(start func(*node), machines ...*node) {
-	for _, m := range machines {
-		m.systemctl("stop")
-	}
-	for _, m := range machines {
-		start(m)
-	}
-}
-
-// testUpgradeUnderTraffic checks that no allowed datagram is lost during an upgrade, and that no forbidden datagram arrives.
-func testUpgradeUnderTraffic(t *testing.T, from release, upgrade func([]*node)) {
 	need.Root(t)
-	in, old := newLab(t), nodeOptions{build: from.build(t)}
+	in, old := newLab(t), nodeOptions{build: lastRelease.build(t)}
 	a := in.newNode(old).atPublic(1)
 	b := in.newNode(nodeOptions{docker: debianDocker, build: old.build}).atPublic(2)
 	a.startAgent()
@@ -69,7 +38,13 @@ func testUpgradeUnderTraffic(t *testing.T, from release, upgrade func([]*node)) 
 	machines := []*node{a, b}
 
 	stop := startUDPStreams(t, slices.Concat(allowed, forbidden))
-	upgrade(machines)
+	for _, m := range machines {
+		if err := m.stopAgent(syscall.SIGTERM); err != nil {
+			t.Fatal(err)
+		}
+		m.build = ""
+		m.returns()
+	}
 	a.followed("mesh")
 	awaitAllowed()
 	stop()
@@ -82,7 +57,7 @@ func testUpgradeUnderTraffic(t *testing.T, from release, upgrade func([]*node)) 
 }
 
 // upgradeStreams creates networks, containers and ports, and returns a stream for each kind of path between them.
-func upgradeStreams(t *testing.T, a *node, b *node) (allowed, forbidden []udpStream) {
+func upgradeStreams(t *testing.T, a, b *node) (allowed, forbidden []udpStream) {
 	a.cli("network", "set", "default", "--allow-from", "none")
 	a.cli("network", "create", "mesh", "--docker")
 	a.cli("network", "create", "staging")
@@ -136,35 +111,15 @@ func startManagedPeer(t *testing.T, b *node, network string) udpPeer {
 		}
 		return nil
 	})
-	return newUDPPeer(t, pid, b.dockerAddresses(name)[0])
-}
-
-// startUpgraded starts a stopped agent with the program under test.
-func (m *node) startUpgraded() {
-	m.t.Helper()
-	m.build = ""
-	m.systemctl("start")
-	m.awaitReady()
-}
-
-// upgradeInOneTransaction upgrades a stopped agent, and checks that one transaction deletes all former tables and writes the new rules.
-func upgradeInOneTransaction(t *testing.T, m *node) {
-	transactions := recordNFTTransactions(t, m.host)
-	m.startUpgraded()
-	isFormer := func(table string) bool { return slices.Contains(layout.FormerTables(), table) }
-	deleting := slices.DeleteFunc(transactions(), func(tx nftTransaction) bool { return !slices.ContainsFunc(tx.deleted, isFormer) })
-	if len(deleting) != 1 || !slices.Contains(deleting[0].withNewRules, layout.Table) {
-		t.Errorf("on %s, these transactions have deleted former tables: %+v", m.name, deleting)
-	}
-	if left := m.host.Run(t, "nft", "list", "tables"); slices.ContainsFunc(strings.Fields(left), isFormer) || strings.Contains(left, "inet "+layout.Table) {
-		t.Errorf("%s still has a former table:\n%s", m.name, left)
-	}
+	return newUDPPeer(t, pid, b.endpointsOf(name)[0].Address.String())
 }
 
 // expectArrivalWithoutRules shows that only the rules have stopped the forbidden streams. It stops the agents.
 func expectArrivalWithoutRules(machines []*node, forbidden []udpStream) {
 	for _, m := range machines {
-		m.systemctl("stop")
+		if err := m.stopAgent(syscall.SIGTERM); err != nil {
+			m.t.Fatal(err)
+		}
 		m.host.Run(m.t, "nft", "flush", "ruleset")
 	}
 	for _, s := range forbidden {

@@ -1,6 +1,10 @@
+//go:build release
+
 package integration
 
-import "testing"
+import (
+	"testing"
+)
 
 // homes is the typical cluster: a public server, b and c in one home, and d in another.
 type homes struct {

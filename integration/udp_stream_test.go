@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -19,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nsx"
-	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -171,49 +168,5 @@ func startUDPStreams(t *testing.T, streams []udpStream) (stop func()) {
 	return func() {
 		cancel()
 		senders.Wait()
-	}
-}
-
-// nftTransaction has the names of the tables that one nftables transaction has changed.
-type nftTransaction struct{ deleted, withNewRules []string }
-
-// recordNFTTransactions subscribes to a host's nftables events. The returned function lists the transactions since then.
-func recordNFTTransactions(t *testing.T, host *testx.NetNS) func() []nftTransaction {
-	t.Helper()
-	var fd int
-	if err := host.Do(func() (err error) {
-		if fd, err = unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER); err != nil {
-			return err
-		}
-		t.Cleanup(func() { _ = unix.Close(fd) }) // The socket is only read.
-		return errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 64<<20),
-			unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)}))
-	}); err != nil {
-		t.Fatal(err)
-	}
-	return func() (all []nftTransaction) {
-		t.Helper()
-		const tableOffset = 8 // The table's name is the first attribute after the netfilter header.
-		var current nftTransaction
-		for buffer := make([]byte, 1<<16); ; {
-			size, readErr := unix.Read(fd, buffer)
-			if errors.Is(readErr, unix.EAGAIN) {
-				return all
-			}
-			messages, err := syscall.ParseNetlinkMessage(buffer[:max(size, 0)])
-			if err := errors.Join(readErr, err); err != nil {
-				t.Fatal(err)
-			}
-			for _, m := range messages {
-				switch byte(m.Header.Type) {
-				case unix.NFT_MSG_DELTABLE:
-					current.deleted = append(current.deleted, unix.ByteSliceToString(m.Data[tableOffset:]))
-				case unix.NFT_MSG_NEWRULE:
-					current.withNewRules = append(current.withNewRules, unix.ByteSliceToString(m.Data[tableOffset:]))
-				case unix.NFT_MSG_NEWGEN:
-					all, current = append(all, current), nftTransaction{}
-				}
-			}
-		}
 	}
 }
