@@ -84,3 +84,11 @@ func (n *node) awaitStatus(want ...string) {
 		return nil
 	})
 }
+
+// wipe removes the data directory of a node whose agent is stopped.
+func (n *node) wipe() {
+	n.t.Helper()
+	if err := n.removeData(); err != nil {
+		n.t.Fatal(err)
+	}
+}

@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -45,7 +46,7 @@ func (n *node) reissue(from *node, at time.Time, life time.Duration) {
 
 // TestCertificateExpired: a node was off for longer than its certificate lived. One
 // that holds the CA's key helps itself; any other says what has happened, keeps what
-// runs, and comes back with a token, as the node that it was.
+// runs, and comes back with a token, as the node that it was. Later both renew in time.
 func TestCertificateExpired(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 2)
@@ -93,49 +94,34 @@ func TestCertificateExpired(t *testing.T) {
 		t.Errorf("node ls:\n%s", out)
 	}
 	sameState(t, nodes)
+	renewInTime(t, a, b)
 }
 
-// TestCertificateRenewed: nodes whose certificates live for two minutes get new ones
-// at half of that, from their own key or the leader, and nothing that is called
-// meanwhile fails.
-func TestCertificateRenewed(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 2)
-	a, b := nodes[0], nodes[1]
+// renewInTime gives both nodes certificates that live for two minutes. Each must get a new one at half of that, and
+// they must reach each other afterwards.
+func renewInTime(t *testing.T, a, b *node) {
+	nodes, renewals := []*node{a, b}, map[*node]int{}
+	count := func(n *node) int {
+		log, _ := os.ReadFile(n.log)
+		return strings.Count(string(log), "certificate renewed")
+	}
 	for _, n := range nodes {
 		if err := n.stopAgent(syscall.SIGTERM); err != nil {
 			t.Error(err)
 		}
 		n.reissue(a, time.Now().Add(-50*time.Second), 2*time.Minute) // due in 10 to 22 s
-	}
-	for _, n := range nodes {
+		renewals[n] = count(n)
 		n.startAgent()
 	}
 	for _, n := range nodes {
-		n.awaitReady()
-	}
-	calls, deadline := 0, time.Now().Add(2*time.Minute) // the certificates have expired by then
-	for renewed := 0; renewed < 2; {
-		block := "172.30.0.0/22"
-		b.cli("ipam", "reserve", block) // by the leader
-		b.cli("ipam", "release", "-y", block)
-		a.cli("ipam", "reserve", "172.16.4.77") // by b
-		a.cli("ipam", "release", "-y", "172.16.4.77")
-		calls += 4
-		renewed = 0
-		for _, n := range nodes {
-			if log, _ := os.ReadFile(n.log); strings.Contains(string(log), "certificate renewed") {
-				renewed++
+		n.eventually(n.name+" renews its certificate", func() error {
+			if count(n) == renewals[n] {
+				return errors.New("not yet")
 			}
-		}
-		if renewed < 2 && time.Now().After(deadline) {
-			t.Fatalf("%d of 2 renewed after %d calls", renewed, calls)
-		}
+			return nil
+		})
 	}
-	t.Logf("%d calls, none failed", calls)
-	for range 10 {
-		a.cli("ipam", "reserve", "172.16.4.77")
-		a.cli("ipam", "release", "-y", "172.16.4.77")
-	}
+	b.cli("ipam", "reserve", "172.30.0.0/22") // by the leader
+	a.cli("ipam", "reserve", "172.16.4.77")   // by b
 	sameState(t, nodes)
 }

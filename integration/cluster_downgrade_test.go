@@ -9,6 +9,7 @@ import (
 // TestGoingBack takes an upgraded member back to the latest release by the steps of the manual.
 // The server still runs that release.
 func TestGoingBack(t *testing.T) {
+	t.Parallel()
 	j := newJourney(t)
 	old := nodeOptions{build: lastRelease.build(t)}
 	server, home := j.newNode(old).atPublic(1), j.newNode(nodeOptions{}).atSite(j.newSite(10), 12)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -115,29 +114,4 @@ func (n *node) replicated(id string) (address string) {
 		return nil
 	})
 	return address
-}
-
-// TestClusterLeaderKilled: other nodes commit leases again, and nothing
-// happens to what runs.
-func TestClusterLeaderKilled(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	awaitVoters(t, nodes)
-	eps := map[*node]endpoint{}
-	for _, n := range nodes {
-		n.routed(nodes...)
-		eps[n] = n.start(unique("run-" + n.name))
-	}
-	leader, others := leaderIn(t, nodes, nodes[0])
-	lost := others[0].pinging(eps[others[0]].Container, eps[others[1]].Address)
-	_ = leader.stopAgent(syscall.SIGKILL)
-	others[0].committed(time.Now(), unique("new"))
-	wantNoLoss(t, "leader killed", lost)
-	leader.startAgent()
-	leader.awaitReady()
-	if e := leader.await(eps[leader].Container, "attached"); e.Address != eps[leader].Address {
-		t.Errorf("after its return %+v, was %+v", e, eps[leader])
-	}
-	awaitVoters(t, nodes)
-	sameState(t, nodes)
 }

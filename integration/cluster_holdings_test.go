@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -11,7 +9,8 @@ import (
 
 // TestRecoveryKeepsHoldings: the only voter is recovered from a copy that lacks a network, the
 // removal of a client and of a grant, a follower behind a NAT, and a member of Raft that restarts
-// meanwhile. Both bring all of it back, and their containers keep addresses and names.
+// meanwhile. Both bring all of it back, and their containers keep addresses and names. The voter's own
+// containers lose no packet, although the copy lacks one of them.
 func TestRecoveryKeepsHoldings(t *testing.T) {
 	t.Parallel()
 	in := newLab(t)
@@ -21,7 +20,10 @@ func TestRecoveryKeepsHoldings(t *testing.T) {
 	a.cli("network", "create", "staging")
 	a.cli("network", "allow", "staging", "default", "--port", "tcp/22")
 	a.eventually("a client is added", func() error { _, err := a.run("client", "add", "lost"); return err })
+	before := a.start("a-before")
 	recoverFromCopy := a.copyData()
+	since := a.start("a-since")
+	lost := a.pinging(before.Container, since.Address)
 	b.startAgent()
 	b.join(a, a.token("--role", "node"))
 	c.startAgent()
@@ -43,6 +45,9 @@ func TestRecoveryKeepsHoldings(t *testing.T) {
 	recoverFromCopy()
 	a.claimed(3)
 	a.cli("cluster", "end-reclaim", "-y")
+	a.kept([]endpoint{before, since})
+	a.leased(before, since)
+	wantNoLoss(t, "a copy is put back", lost)
 	if out := a.cli("client", "ls") + a.cli("network", "grants"); strings.Contains(out, "lost") || strings.Contains(out, "tcp/22") {
 		t.Errorf("revoked access is back:\n%s", out)
 	}

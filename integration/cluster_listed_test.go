@@ -58,6 +58,7 @@ func (n *node) wantRole(role string) {
 
 // TestClusterFormsFromConfiguration boots five machines with the same files, the founder last. One name lists three of them.
 func TestClusterFormsFromConfiguration(t *testing.T) {
+	t.Parallel()
 	j := newJourney(t)
 	site := j.newSite(10)
 	var all []*node
@@ -199,6 +200,7 @@ func (j *journey) staysOutAfterReset(m *node) {
 // TestSingleListedMachine forms a cluster of a server that is listed by its name, and a worker node behind a NAT. The server is
 // then reinstalled, waits because the worker node calls it, and gets its backup back.
 func TestSingleListedMachine(t *testing.T) {
+	t.Parallel()
 	j := newJourney(t)
 	const keys = "join = ['vps.example.com']\nfounder = 'vps.example.com'"
 	server, serverSecret := j.newListing(keys)
@@ -230,6 +232,7 @@ func TestSingleListedMachine(t *testing.T) {
 // TestRebuiltControlNodes reinstalls all three control nodes while their worker node is off, so they form a second cluster.
 // One restore and one command on each other control node bring the first cluster back.
 func TestRebuiltControlNodes(t *testing.T) {
+	t.Parallel()
 	j := newJourney(t)
 	site := j.newSite(10)
 	var all []*node

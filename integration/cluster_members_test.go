@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -136,14 +137,8 @@ func (n *node) subnetOf(name string) (subnet string) {
 	return subnet
 }
 
-// pingingFrom starts a container that pings addr until the returned function is called.
-func (n *node) pingingFrom(addr string) func() (int, int) {
-	n.t.Helper()
-	e := n.start(unique("ping"))
-	return n.pinging(e.Container, addr)
-}
-
-// TestPromoteNode renames two hosts whose agents run, forms a cluster of them, and makes its worker node a control node.
+// TestPromoteNode renames two hosts whose agents run, forms a cluster of them, drains its worker node, and makes
+// that node a control node.
 func TestPromoteNode(t *testing.T) {
 	t.Parallel()
 	lan := testx.NewLAN(t, 2)
@@ -163,6 +158,7 @@ func TestPromoteNode(t *testing.T) {
 		}
 	}
 	b.refuses(8, "node b may not do this", "raft", "promote", "b", "--force", "--yes")
+	drainAndResume(t, a, b)
 
 	subnet := a.subnetOf("b")
 	a.cli("raft", "promote", "b", "--force", "--yes")
@@ -177,11 +173,8 @@ func TestPromoteNode(t *testing.T) {
 	}
 }
 
-// TestClusterDrain: what runs goes on, nothing new begins until the end of it.
-func TestClusterDrain(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 2)
-	a, b := nodes[0], nodes[1]
+// drainAndResume has a drain the node b: what runs goes on, nothing new begins until the end of it.
+func drainAndResume(t *testing.T, a, b *node) {
 	before := b.start("before")
 	a.cli("node", "drain", "b")
 	if out := a.cli("node", "ls"); !strings.Contains(out, "draining") {
@@ -220,4 +213,18 @@ func TestClusterDrain(t *testing.T) {
 	b.cli("wait", "ready")
 	b.await("new", "attached")
 	b.reaches("new", "192.0.2.254")
+}
+
+// statusOf waits until n's list of nodes gives a node that status.
+func (n *node) statusOf(name, status string) {
+	n.t.Helper()
+	n.eventually(n.name+" shows "+name+" as "+status, func() error {
+		out := n.cli("node", "ls", "--no-headers")
+		for line := range strings.Lines(out) {
+			if f := strings.Fields(line); strings.TrimSuffix(f[0], "*") == name && slices.Contains(f, status) {
+				return nil
+			}
+		}
+		return errorText(out)
+	})
 }

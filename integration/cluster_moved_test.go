@@ -1,10 +1,9 @@
-//go:build release
-
 package integration
 
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -15,7 +14,7 @@ func (n *node) lanAddress() string { return fmt.Sprintf("192.0.2.%d", n.name[0]-
 // getsAddress takes the host's address away and gives it another one, under whatever runs.
 func (n *node) getsAddress(address string) {
 	n.t.Helper()
-	n.host.Run(n.t, "ip", "address", "del", n.lanAddress()+"/24", "dev", "eth0")
+	n.host.Run(n.t, "ip", "-4", "address", "flush", "dev", "eth0")
 	n.host.Run(n.t, "ip", "address", "add", address+"/24", "dev", "eth0")
 	n.host.Run(n.t, "ip", "route", "replace", "default", "via", "192.0.2.254")
 }
@@ -48,10 +47,9 @@ func wantMoved(t *testing.T, nodes []*node, moved *node, address string) {
 	}
 }
 
-// TestClusterAddressChangeUnderAgent: a host gets another address while its agent runs,
-// the leader's, too. The agent listens there by itself, in the same process; Raft reaches
-// it, and the others' routes lead there. What runs loses no packet within the host.
-func TestClusterAddressChangeUnderAgent(t *testing.T) {
+// TestClusterAddressChanges gives hosts other addresses: while their agents run, during a power failure, and all at
+// once. Raft and the routes follow, and what runs loses no packet within its host.
+func TestClusterAddressChanges(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	awaitVoters(t, nodes)
@@ -60,29 +58,89 @@ func TestClusterAddressChangeUnderAgent(t *testing.T) {
 	}
 	watchAddresses(t, nodes...)
 	eps, lost := pairs(nodes)
-	leader, others := leaderIn(t, nodes, nodes[0])
-	for i, moved := range []*node{others[0], leader} {
-		address := fmt.Sprintf("192.0.2.%d", 101+i)
-		began := time.Now()
-		moved.getsAddress(address)
-		wantMoved(t, nodes, moved, address)
-		t.Logf("%s moved: routes of the others lead to it after %s", moved.name, time.Since(began).Round(time.Millisecond))
-		select {
-		case err := <-moved.ended:
-			t.Fatalf("the agent of %s has ended: %v\n%s", moved.name, err, moved.tail())
-		default:
-		}
-		moved.awaitReady()
+	works := func(moved *node) {
+		t.Helper()
 		awaitVoters(t, nodes)
 		for _, n := range nodes {
-			n.reaches(eps[n].Container, eps[moved].Address)
-			moved.reaches(eps[moved].Container, eps[n].Address)
+			n.awaitPacket(eps[n].Container, eps[moved].Address)
+			moved.awaitPacket(eps[moved].Container, eps[n].Address)
 		}
 		moved.committed(time.Now(), unique("moved"))
 		sameState(t, nodes)
 	}
+
+	t.Log("a voter moves while its agent runs, and then the leader")
+	leader, others := leaderIn(t, nodes, nodes[0])
+	for i, moved := range []*node{others[0], leader} {
+		address := fmt.Sprintf("192.0.2.%d", 101+i)
+		moved.getsAddress(address)
+		wantMoved(t, nodes, moved, address)
+		if len(moved.ended) > 0 {
+			t.Fatalf("the agent of %s has ended\n%s", moved.name, moved.tail())
+		}
+		moved.awaitReady()
+		works(moved)
+	}
+
+	t.Log("a voter moves during a power failure")
+	moveDuringOutage(t, nodes)
+	works(nodes[1])
+
+	t.Log("all hosts move at once")
+	moveAll(t, nodes)
+	works(nodes[0])
 	for n, l := range lost {
 		wantNoLoss(t, "within "+n.name, l)
+	}
+}
+
+// moveDuringOutage lets two of three voters return after a power failure. The second one has another address, and
+// lacks the last commands. They must elect a leader before the third one returns.
+func moveDuringOutage(t *testing.T, nodes []*node) {
+	const address = "192.0.2.110"
+	a, b, c := nodes[0], nodes[1], nodes[2]
+	if err := b.stopAgent(syscall.SIGTERM); err != nil {
+		t.Error(err)
+	}
+	a.committed(time.Now(), unique("without-b"))
+	for _, n := range []*node{a, c} {
+		_ = n.stopAgent(syscall.SIGKILL) // The error is the signal.
+	}
+	b.getsAddress(address)
+	a.startAgent()
+	b.startAgent()
+	leaderIn(t, nodes, a)
+	wantMoved(t, []*node{a}, b, address)
+	a.committed(time.Now(), unique("with-b"))
+	c.returns()
+}
+
+// moveAll gives all hosts other addresses, so that no node finds another. `cluster join` then names them, without a
+// token and without a leader, as docs/operations/nodes.md says.
+func moveAll(t *testing.T, nodes []*node) {
+	address := map[*node]string{}
+	for i, n := range nodes {
+		_ = n.stopAgent(syscall.SIGKILL) // The error is the signal.
+		address[n] = fmt.Sprintf("192.0.2.%d", 121+i)
+	}
+	for _, n := range nodes {
+		n.getsAddress(address[n])
+		n.startAgent()
+	}
+	for _, n := range nodes {
+		for _, other := range nodes {
+			if other == n {
+				continue
+			}
+			n.eventually(n.name+" is told of "+other.name, func() error {
+				_, err := n.run("cluster", "join", address[other])
+				return err
+			})
+		}
+	}
+	for _, n := range nodes {
+		n.awaitReady()
+		wantMoved(t, nodes, n, address[n])
 	}
 }
 

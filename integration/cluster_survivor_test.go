@@ -1,10 +1,10 @@
-//go:build release
-
 package integration
 
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -13,51 +13,47 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestClusterRecover (real containerd): a voter is off while a node joins, then the
-// other two are gone. The third is recovered offline and leads alone. The node that it
-// has never heard of, and the two when they are back after all, are taken back by
-// themselves: their subnets are claimed, what runs keeps its address and its packets,
-// and only after the end of the re-claim a new node joins.
+// TestClusterRecover: a voter is off while a server and a follower join, and then the other two voters fail. The first
+// voter is recovered offline and leads alone. The nodes that it has never heard of return by themselves, and so does one
+// old voter. They claim their subnets and leases, and what runs keeps its address and its packets.
 func TestClusterRecover(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 5, nodeOptions{})
-	trio := nodes[:3]
-	a, b, c, d, e := nodes[0], nodes[1], nodes[2], nodes[3], nodes[4]
-	eps := formServers(trio)
-	if out, err := c.offline("raft", "recover", "-y"); err == nil || !strings.Contains(err.Error(), "used by the agent") {
+	dead, returning, survivor, server, follower := nodes[0], nodes[1], nodes[2], nodes[3], nodes[4]
+	alive := nodes[1:]
+	eps := formServers(nodes[:3])
+	if out, err := survivor.offline("raft", "recover", "-y"); err == nil || !strings.Contains(err.Error(), "used by the agent") {
 		t.Errorf("beside the running agent: %v %s", err, out)
 	}
-	_ = c.stopAgent(syscall.SIGTERM)
-	d.startAgent()
-	d.join(a, a.token())
-	eps[d] = d.start(unique("run-d"))
-	d.routed(trio...)
-
+	_ = survivor.stopAgent(syscall.SIGTERM)
+	server.startAgent()
+	server.join(dead, dead.token())
+	follower.startAgent()
+	follower.joinToFollow(dead)
+	var lost []func() (int, int)
+	for _, n := range []*node{server, follower} {
+		eps[n] = n.start(unique("run-" + n.name))
+		n.routed(nodes...)
+		returning.routed(n)
+		lost = append(lost, n.pinging(eps[n].Container, eps[returning].Address))
+	}
+	lost = append(lost, survivor.pinging(eps[survivor].Container, eps[returning].Address))
 	watchKernels(t, nodes...)
-	lost := c.pinging(eps[c].Container, eps[a].Address)
-	lostD := d.pinging(eps[d].Container, eps[a].Address)
-	_ = a.stopAgent(syscall.SIGKILL)
-	_ = b.stopAgent(syscall.SIGKILL)
-	if out, err := c.offline("raft", "recover", "--dry-run"); err != nil || !strings.Contains(out, "Voters:      3") {
+
+	dead.loseDisk()
+	_ = returning.stopAgent(syscall.SIGKILL)
+	follower.runContainer(testx.Run{ID: "alone", Labels: networked()})
+	alone := follower.await("alone", "provisional")
+	if out, err := survivor.offline("raft", "recover", "--dry-run"); err != nil || !strings.Contains(out, "Voters:      3") {
 		t.Errorf("dry run: %v\n%s", err, out)
 	}
-	c.recoverAlone()
-	c.awaitReady()
-	if g := c.generation(); g != 2 {
-		t.Errorf("generation %d", g)
-	}
-	if e := c.await(eps[c].Container, "attached"); e.Address != eps[c].Address {
-		t.Errorf("%+v, was %+v", e, eps[c])
-	}
-	c.leased(eps[a], eps[b], eps[c]) // those of the dead are not for others
+	survivor.recoverAlone()
+	survivor.awaitReady()
+	survivor.leased(eps[dead], eps[returning], eps[survivor]) // those of the dead are not for others
 
-	for _, n := range []*node{a, b} { // back after all
-		n.startAgent()
-	}
-	began := time.Now()
-	all := []*node{a, b, c, d}
-	c.claimed(len(all))
-	for _, n := range all {
+	returning.startAgent()
+	survivor.awaitStatus("4 of 5 nodes have claimed their subnets, missing: " + dead.name)
+	for _, n := range alive {
 		n.eventually(n.name+" is in the new generation", func() error {
 			if out, err := n.run("status", "--wait", "--timeout", "5s"); err != nil {
 				return errors.Join(err, errors.New(out))
@@ -67,35 +63,21 @@ func TestClusterRecover(t *testing.T) {
 			}
 			return nil
 		})
-		n.leased(eps[a], eps[b], eps[c], eps[d])
-		n.routed(all...)
-	}
-	t.Logf("four nodes have claimed their subnets, and have the same plan, after %s", time.Since(began).Round(100*time.Millisecond))
-	wantNoLoss(t, "recovery", lost)
-	wantNoLoss(t, "recovery, seen from the node that was not known", lostD)
-	for _, n := range all {
-		if e := n.await(eps[n].Container, "attached"); e.Address != eps[n].Address {
-			t.Errorf("%+v, was %+v", e, eps[n])
-		}
-	}
-	if s := c.subnets(); s["172.16.12.0/22"] != "d held" || len(s) != 4 {
-		t.Errorf("subnets %v", s)
-	}
-	e.startAgent()
-	if out, err := e.tryJoin(c, c.token()); err == nil || !strings.Contains(err.Error(), "end-reclaim") {
-		t.Errorf("join during the re-claim: %v %s", err, out)
-	}
-	c.cli("cluster", "end-reclaim", "-y")
-	e.join(c, c.token())
-	awaitVoters(t, trio)
-	for _, n := range nodes {
+		n.leased(append(slices.Collect(maps.Values(eps)), alone)...)
 		n.routed(nodes...)
-		n.start(unique("anew-" + n.name))
+		n.kept([]endpoint{eps[n]})
 	}
-	if s := c.subnets(); s["172.16.16.0/22"] != "e held" {
-		t.Errorf("subnets %v", s)
+
+	survivor.cli("cluster", "end-reclaim", "-y")
+	survivor.cli("node", "rm", dead.name, "--force", "--dead", "-y")
+	awaitVoters(t, []*node{returning, survivor, server})
+	for _, n := range alive {
+		n.committed(time.Now(), unique("anew-"+n.name))
 	}
-	sameState(t, nodes)
+	for _, l := range lost {
+		wantNoLoss(t, "recovery", l)
+	}
+	sameState(t, alive)
 }
 
 // TestFaultSurvivorsApart (real containerd): two survivors are recovered separately.
@@ -103,6 +85,7 @@ func TestClusterRecover(t *testing.T) {
 // restart of its process, and hands out nothing new. The one that the operator then
 // recovers once more goes on, the other is taken back by itself.
 func TestFaultSurvivorsApart(t *testing.T) {
+	t.Parallel()
 	nodes := newNodes(t, 3, nodeOptions{})
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	eps := formServers(nodes)

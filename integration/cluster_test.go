@@ -115,7 +115,7 @@ func (n *node) routed(others ...*node) {
 }
 
 // TestThreeNodes: three commands make a cluster in which containers reach each
-// other over plain routes.
+// other over plain routes. When the leader is killed, the others commit leases again.
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 3)
@@ -147,16 +147,16 @@ func TestThreeNodes(t *testing.T) {
 	}
 	sameState(t, nodes)
 
-	// Kill a node: everything else goes on.
-	lost := nodes[0].pinging(eps[0].Container, eps[1].Address)
-	_ = nodes[2].stopAgent(syscall.SIGKILL)
-	nodes[1].start(fmt.Sprintf("after-%d", time.Now().UnixNano()))
-	wantNoLoss(t, "a node's agent killed", lost)
-	nodes[2].startAgent()
-	nodes[2].awaitReady()
-	if e := nodes[2].await(eps[2].Container, "attached"); e.Address != eps[2].Address {
-		t.Errorf("after its return %+v, was %+v", e, eps[2])
-	}
+	awaitVoters(t, nodes)
+	leader, others := leaderIn(t, nodes, nodes[0])
+	endpointOf := func(n *node) endpoint { return eps[slices.Index(nodes, n)] }
+	lost := others[0].pinging(endpointOf(others[0]).Container, endpointOf(others[1]).Address)
+	_ = leader.stopAgent(syscall.SIGKILL)
+	others[0].committed(time.Now(), unique("new"))
+	wantNoLoss(t, "leader killed", lost)
+	leader.returns()
+	leader.kept([]endpoint{endpointOf(leader)})
+	awaitVoters(t, nodes)
 	sameState(t, nodes)
 }
 
@@ -198,8 +198,12 @@ func TestJoinRefusals(t *testing.T) {
 	a.startAgent("--init")
 	a.awaitReady()
 	b.startAgent()
+	c.host.Run(t, "ip", "route", "add", "172.16.0.0/15", "via", "192.0.2.254")
 	c.startAgent("--init")
 	c.awaitReady()
+	if subnet := c.subnetOf("c"); subnet != "172.18.0.0/22" {
+		t.Errorf("c has %s, want the first subnet outside its host's range", subnet)
+	}
 	refused := func(what, want string, n, at *node, token string) {
 		t.Helper()
 		own, _ := n.run("node", "ls") // c has a cluster of its own, b none
@@ -222,6 +226,9 @@ func TestJoinRefusals(t *testing.T) {
 	refused("nobody there", "cannot be reached", b, &node{name: "x"}, token)
 	refused("a member of another cluster", "already", c, a, token)
 	refused("a revoked token", "revoked", b, a, a.revoked())
+	b.host.Run(t, "ip", "route", "add", "172.16.1.0/24", "via", "192.0.2.254")
+	refused("a host that uses a member's subnet", "the host uses 172.16.1.0/24", b, a, token)
+	b.host.Run(t, "ip", "route", "del", "172.16.1.0/24")
 	if _, err := b.poseAs("v0 (level 2)", b, a, token); err == nil || !strings.Contains(err.Error(), "too old") {
 		t.Errorf("a program that cannot read the cluster's state: %v", err)
 	}

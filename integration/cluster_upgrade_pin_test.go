@@ -13,7 +13,6 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/ipam"
 )
 
 // forwardToNamesakes forwards two ports of the first node to containers of the second node, and then gives each a
@@ -22,7 +21,7 @@ import (
 //
 // Call the returned function after the upgrade. It checks that each visitor has reached the port's target, and that the
 // ports are pinned. It then removes the first two targets, and moves each of their ports to the namesake with --pin.
-func forwardToNamesakes(t *testing.T, nodes []*node, from release) (check func()) {
+func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 	t.Helper()
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	start := func(id, project, service string) {
@@ -43,11 +42,7 @@ func forwardToNamesakes(t *testing.T, nodes []*node, from release) (check func()
 	wiki := unique("wiki")
 	start(wiki, "docs", "wiki")
 	a.forward("2206", "wiki:7000")
-	if from.level < ipam.PortTargetLevel {
-		a.forward("2207", "printer:7000") // The upgrade adds --masquerade.
-	} else {
-		a.forward("2207", "printer:7000", "--masquerade")
-	}
+	a.forward("2207", "printer:7000", "--masquerade")
 	targets := map[string]string{"192.0.2.1:2203": site, "192.0.2.1:2204": files}
 	stop, stopOthers := visit(t, a.outside, targets), visit(t, a.outside, map[string]string{"192.0.2.1:2206": wiki, "192.0.2.1:2207": "namesake"})
 	return func() {
@@ -75,18 +70,6 @@ func forwardToNamesakes(t *testing.T, nodes []*node, from release) (check func()
 				t.Errorf("after --pin, a visitor of %s gets %.40q (%v), want %s", address, out, err, want)
 			}
 		}
-	}
-}
-
-// wantPinRefused checks that an upgraded agent neither moves a port of forwardToNamesakes nor adds a port, while an old node
-// cannot obey the pin. target is the node of the namesake.
-func wantPinRefused(from release, upgraded, old, listener, target *node) {
-	upgraded.t.Helper()
-	for _, port := range []string{"2203", "2205"} {
-		upgraded.refuses(7, old.name+" (version "+from.commit+")", "port", "add", port, "site:7000", "--node", listener.name, "--pin", target.name+"/green")
-	}
-	if out := upgraded.cli("port", "ls", "-o", "name"); strings.Contains(out, "2205") {
-		upgraded.t.Errorf("%s has added the refused port:\n%s", upgraded.name, out)
 	}
 }
 

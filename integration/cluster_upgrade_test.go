@@ -16,7 +16,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
-	"stellar.io/stellar/ipam"
 )
 
 // underLoad starts containers on every node, one after the other, until stop is called,
@@ -210,20 +209,16 @@ const nextVersion = "v9.9.9-next"
 
 // TestClusterRollingUpgrade: one node after the other is upgraded from the latest release while
 // containers are made on all of them. No packet, address or lease is lost. What the release
-// stored stays.
+// stored stays, and its rules stop forbidden packets throughout.
 func TestClusterRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	testRollingUpgrade(t, lastRelease)
-}
-
-func testRollingUpgrade(t *testing.T, from release) {
 	need.Root(t)
 	need.Programs(t, "go")
 	next := filepath.Join(t.TempDir(), "stellar-next")
 	if err := buildAgent(next, "-ldflags", "-X main.version="+nextVersion); err != nil {
 		t.Fatal(err)
 	}
-	nodes := startClusterOf(t, 3, nodeOptions{build: from.build(t), awaitsElections: true})
+	nodes := startClusterOf(t, 3, nodeOptions{build: lastRelease.build(t), awaitsElections: true})
 	awaitVoters(t, nodes)
 	var eps []endpoint
 	for _, n := range nodes {
@@ -235,12 +230,13 @@ func testRollingUpgrade(t *testing.T, from release) {
 	checkPlacement := usePlacementAndPort(t, nodes)
 	checkDiscovery := useDiscovery(t, nodes)
 	checkAllowLists := useAllowListsAndOverride(t, nodes)
-	checkPins := forwardToNamesakes(t, nodes, from)
+	checkPins := forwardToNamesakes(t, nodes)
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
 		nodes[1].pinging(eps[1].Container, eps[2].Address),
 		nodes[2].pinging(eps[2].Container, eps[0].Address),
 	}
+	forbidden := nodes[0].pinging(eps[0].Container, nodes[1].in("staging", unique("isolated")).Address)
 	stop := underLoad(t, nodes)
 	for i, n := range nodes {
 		if err := n.stopAgent(syscall.SIGTERM); err != nil {
@@ -255,21 +251,21 @@ func testRollingUpgrade(t *testing.T, from release) {
 		awaitVoters(t, nodes)
 		n.eventually("node ls shows the upgrade of "+n.name, func() error {
 			out, err := nodes[0].run("node", "ls", "--linearizable")
-			if err == nil && (strings.Count(out, nextVersion) != i+1 || strings.Count(out, from.commit) != len(nodes)-i-1) {
+			if err == nil && (strings.Count(out, nextVersion) != i+1 || strings.Count(out, lastRelease.commit) != len(nodes)-i-1) {
 				err = fmt.Errorf("output:\n%s", out)
 			}
 			return err
 		})
 		checkPlacement()
-		if i+1 < len(nodes) && from.level < ipam.PortTargetLevel {
-			wantPinRefused(from, n, nodes[i+1], nodes[0], nodes[1])
-		}
 		checkDiscovery()
 		checkAllowLists()
 	}
 	started := stop()
 	for _, f := range lost {
 		wantNoLoss(t, "rolling upgrade", f)
+	}
+	if sent, missing := forbidden(); missing != sent || sent < 50 {
+		t.Errorf("%d of %d forbidden pings were answered", sent-missing, sent)
 	}
 	seen := map[string]string{}
 	for id, n := range started {

@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -83,9 +81,7 @@ func TestClusterUplinkChanges(t *testing.T) {
 	// There and back: what the others have is not what this node remembers.
 	b.getsAddress("192.0.2.102")
 	wantMoved(t, nodes, b, "192.0.2.102")
-	b.host.Run(t, "ip", "address", "del", "192.0.2.102/24", "dev", "eth0")
-	b.host.Run(t, "ip", "address", "add", b.lanAddress()+"/24", "dev", "eth0")
-	b.host.Run(t, "ip", "route", "replace", "default", "via", "192.0.2.254")
+	b.getsAddress(b.lanAddress())
 	wantMoved(t, nodes, b, b.lanAddress())
 	meet(a, b)
 

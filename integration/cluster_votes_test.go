@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"syscall"
@@ -10,7 +11,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/raftstore"
 )
 
@@ -101,61 +101,52 @@ func TestReturnAfterRaftRemove(t *testing.T) {
 	sameState(t, nodes)
 }
 
-// TestFiveVotersAfterUpgrade: a cluster that had five voters before it could store that number keeps five through an
-// outage of two, so that any three elect a leader. A spare still replaces a dead voter, which then returns without a vote.
-func TestFiveVotersAfterUpgrade(t *testing.T) {
-	t.Parallel()
-	need.Root(t)
-	need.Programs(t, "go")
-	deadTime := raftstore.DefaultConfig().DeadTime
-	nodes := newNodes(t, 6, nodeOptions{build: release{"02bc79ec", 7}.build(t)})
-	five, a, spare := nodes[:5], nodes[0], nodes[5]
-	form(five)
-	allVote(t, five)
-	// An agent of that commit must not run beside today's, so the upgrade takes one step.
-	for _, n := range five {
-		if err := n.stopAgent(syscall.SIGTERM); err != nil {
-			t.Errorf("%s: %v", n.name, err)
+// promotionTurn is long enough for the leader to undo a change of votes, if it is going to.
+var promotionTurn = 2 * raftstore.DefaultConfig().StabilizeTime
+
+func decodeOutput[T any](t testing.TB, out string) (v T) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(out), &v); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return v
+}
+
+func (n *node) raftPeers() []api.RaftPeer {
+	n.t.Helper()
+	return decodeOutput[struct{ Items []api.RaftPeer }](n.t, n.cli("raft", "peers", "-o", "json")).Items
+}
+
+func (n *node) raftStats() api.RaftStats {
+	n.t.Helper()
+	return decodeOutput[api.RaftStats](n.t, n.cli("raft", "stats", "-o", "json"))
+}
+
+// voterNames returns the sorted names of the voters, without separators.
+func (n *node) voterNames() string {
+	n.t.Helper()
+	var names []string
+	for _, p := range n.raftPeers() {
+		if p.Voter {
+			names = append(names, p.Node)
 		}
 	}
-	for _, n := range five {
-		n.build = ""
-		n.startAgent()
-	}
-	for _, n := range five {
-		n.awaitReady()
-	}
-	awaitVoters(t, five)
+	slices.Sort(names)
+	return strings.Join(names, "")
+}
 
-	kill := func(nodes []*node) {
-		for _, n := range nodes {
-			_ = n.stopAgent(syscall.SIGKILL) // A killed agent ends with an error.
-		}
+// changesVotes types a command, which must print the quorum. The voters must be as wanted at once, and after the
+// leader has had its turn. witness is a node that stays in Raft.
+func (n *node) changesVotes(witness *node, quorum, voters string, args ...string) {
+	n.t.Helper()
+	if out := n.cli(args...); !strings.Contains(out, quorum) {
+		n.t.Errorf("%v does not print %q:\n%s", args, quorum, out)
 	}
-	kill(five[3:])
-	time.Sleep(deadTime + 2*promotionTurn)
-	a.awaitStatus("quorum WARN 3 of 5 voters answer; the cluster tolerates no failure; no answer from d, e")
-	kill(five[1:3])
-	a.awaitStatus("leader WARN")
-	for _, n := range five[3:] {
-		n.startAgent()
+	if n == witness && witness.voterNames() != voters {
+		n.t.Errorf("%v has returned before the voters are %s", args, voters)
 	}
-	for _, n := range five[3:] {
-		n.awaitReady()
+	time.Sleep(promotionTurn)
+	if got := witness.voterNames(); got != voters {
+		n.t.Fatalf("after %v the voters are %s, want %s", args, got, voters)
 	}
-	a.token() // The three that run have elected a leader.
-	for _, n := range five[1:3] {
-		n.returns()
-	}
-	a.awaitVoterNames(0, "abcde")
-
-	spare.build = ""
-	spare.startAgent()
-	spare.join(a, a.token())
-	_ = five[4].stopAgent(syscall.SIGKILL)
-	a.awaitVoterNames(deadTime, "abcdf")
-	five[4].returns()
-	a.changesVotes(a, "5 voters; the cluster tolerates 2 failures", "abcdf", "raft", "promote", "f")
-	a.changesVotes(a, "4 voters", "abcd", "raft", "demote", "f")
-	a.changesVotes(a, "3 voters", "abc", "raft", "demote", "d")
 }

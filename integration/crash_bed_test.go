@@ -41,8 +41,8 @@ var crashBinary = sync.OnceValues(func() (string, error) {
 // crashCoolDown is short, so that a leaked or doubled address shows within a case.
 const crashCoolDown = time.Second
 
-// crashBed is a node whose agent has failpoints, and what was acknowledged there.
-type crashBed struct {
+// crashNode is a node whose agent has failpoints, and what was acknowledged there.
+type crashNode struct {
 	*node
 	table        *failctl.Table
 	api          *client.Client
@@ -54,14 +54,14 @@ type crashBed struct {
 	rules    string            // the nftables of the host
 }
 
-// newCrashBed makes a node of the LAN without an agent yet.
-func newCrashBed(t testing.TB, lan *testx.LAN, host int) *crashBed {
+// newCrashNode makes a node of the LAN without an agent yet.
+func newCrashNode(t testing.TB, lan *testx.LAN, host int) *crashNode {
 	t.Helper()
 	build, err := crashBinary()
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &crashBed{node: newNode(t, lan, host, nodeOptions{}), held: map[string]netip.Addr{}, netns: map[string]string{}}
+	b := &crashNode{node: newNode(t, lan, host, nodeOptions{}), held: map[string]netip.Addr{}, netns: map[string]string{}}
 	b.build = build
 	b.flags = []string{"--config", writeConfig(t, fmt.Sprintf("cool-down = %q", crashCoolDown))}
 	path := filepath.Join(b.dir, "failpoints")
@@ -75,12 +75,12 @@ func newCrashBed(t testing.TB, lan *testx.LAN, host int) *crashBed {
 }
 
 // ctx is for one call of the API.
-func (b *crashBed) ctx() (context.Context, context.CancelFunc) {
+func (b *crashNode) ctx() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), wait.Timeout)
 }
 
 // arm has something happen at a failpoint: at its n-th arrival, or at each for 0.
-func (b *crashBed) arm(p failpoint.Name, a failctl.Action, n int, pause time.Duration) {
+func (b *crashNode) arm(p failpoint.Name, a failctl.Action, n int, pause time.Duration) {
 	b.t.Helper()
 	if err := b.table.Arm(string(p), a, n, pause); err != nil {
 		b.t.Fatal(err)
@@ -88,7 +88,7 @@ func (b *crashBed) arm(p failpoint.Name, a failctl.Action, n int, pause time.Dur
 }
 
 // running reports whether the agent has not ended.
-func (b *crashBed) running() bool {
+func (b *crashNode) running() bool {
 	if b.agent == nil {
 		return false
 	}
@@ -102,7 +102,7 @@ func (b *crashBed) running() bool {
 }
 
 // awaitCrash waits until the agent has died at a failpoint.
-func (b *crashBed) awaitCrash(p failpoint.Name) {
+func (b *crashNode) awaitCrash(p failpoint.Name) {
 	b.t.Helper()
 	select {
 	case err := <-b.ended:
@@ -117,7 +117,7 @@ func (b *crashBed) awaitCrash(p failpoint.Name) {
 }
 
 // restart starts the agent, which must come up by itself.
-func (b *crashBed) restart(extra ...string) {
+func (b *crashNode) restart(extra ...string) {
 	b.t.Helper()
 	b.table.Disarm()
 	b.startAgent(extra...)
@@ -125,14 +125,14 @@ func (b *crashBed) restart(extra ...string) {
 }
 
 // runs starts a labelled container and waits until it has its network.
-func (b *crashBed) runs(id string) {
+func (b *crashNode) runs(id string) {
 	b.t.Helper()
 	b.runContainer(testx.Run{ID: id, Labels: networked()})
 	b.settled(id)
 }
 
 // settled waits until a container has its network, which it has by right from now on.
-func (b *crashBed) settled(id string) {
+func (b *crashNode) settled(id string) {
 	b.t.Helper()
 	e := b.await(id, "attached")
 	addr := netip.MustParseAddr(e.Address)
@@ -143,7 +143,7 @@ func (b *crashBed) settled(id string) {
 }
 
 // removes deletes a container and waits until nothing of it is known.
-func (b *crashBed) removes(id string) {
+func (b *crashNode) removes(id string) {
 	b.t.Helper()
 	if err := b.containerd.Remove("default", id); err != nil {
 		b.t.Fatal(err)
@@ -151,20 +151,20 @@ func (b *crashBed) removes(id string) {
 	b.vanished(id)
 }
 
-func (b *crashBed) vanished(id string) {
+func (b *crashNode) vanished(id string) {
 	b.t.Helper()
 	delete(b.held, key(id))
 	b.await(id, "")
 }
 
 // check is what must be true whenever everything has come to rest.
-func (b *crashBed) check() {
+func (b *crashNode) check() {
 	b.t.Helper()
 	b.checkAll(false)
 }
 
 // checkAll also waits until what was released has cooled off and is forgotten.
-func (b *crashBed) checkAll(cooled bool) {
+func (b *crashNode) checkAll(cooled bool) {
 	b.t.Helper()
 	b.eventually("everything is as it was acknowledged", func() error {
 		es, err := b.list()
@@ -190,7 +190,7 @@ func (b *crashBed) checkAll(cooled bool) {
 }
 
 // addresses: every live namespace has the address of its endpoint, and no two the same.
-func (b *crashBed) addresses(es map[string]endpoint) error {
+func (b *crashNode) addresses(es map[string]endpoint) error {
 	out, err := b.containerd.Ctr("-n", "default", "tasks", "ls")
 	if err != nil {
 		return err
@@ -249,7 +249,7 @@ func addressesIn(path string) (out []netip.Addr, err error) {
 
 // links: the host has a veth for each endpoint, on the bridge or with a route of its own,
 // and no other of ours.
-func (b *crashBed) links(es map[string]endpoint) error {
+func (b *crashNode) links(es map[string]endpoint) error {
 	c, err := nlx.Dial(netns.NsHandle(b.host.FD), unix.NETLINK_ROUTE)
 	if err != nil {
 		return err
@@ -275,10 +275,13 @@ func (b *crashBed) links(es map[string]endpoint) error {
 		if l, ok := ours[e.HostIfname]; !ok || !l.Up() || l.Alias == "" || l.MasterIndex != bridge {
 			errs = append(errs, fmt.Errorf("the interface of %s is %+v", name, l))
 		}
-		if route := b.host.Run(b.t, "ip", "route", "show", e.Address); b.mode == config.ModeRouted && !strings.Contains(route, "dev "+e.HostIfname+" ") {
+		delete(ours, e.HostIfname)
+		if b.mode != config.ModeRouted {
+			continue
+		}
+		if route := b.host.Run(b.t, "ip", "route", "show", e.Address); !strings.Contains(route, "dev "+e.HostIfname+" ") {
 			errs = append(errs, fmt.Errorf("the route to %s is %q", name, route))
 		}
-		delete(ours, e.HostIfname)
 	}
 	for name, l := range ours {
 		errs = append(errs, fmt.Errorf("%s is nobody's: %q", name, l.Alias))
@@ -287,7 +290,7 @@ func (b *crashBed) links(es map[string]endpoint) error {
 }
 
 // leases: `ipam check` finds nothing, and as many addresses are used as are held.
-func (b *crashBed) leases(cooled bool) error {
+func (b *crashNode) leases(cooled bool) error {
 	ctx, cancel := b.ctx()
 	defer cancel()
 	report, err := b.api.CheckIpam(ctx, true)
@@ -312,7 +315,7 @@ func (b *crashBed) leases(cooled bool) error {
 
 // files: the requests on disk can be read and are those of the attachments, and no
 // half of a file is left of a write.
-func (b *crashBed) files() error {
+func (b *crashNode) files() error {
 	var errs []error
 	dir := filepath.Join(b.dir, "data")
 	requests, err := filepath.Glob(filepath.Join(dir, "requests", "*.json"))
@@ -341,8 +344,8 @@ func (b *crashBed) files() error {
 }
 
 // host0: routes and filter of the host are what they were when all was new.
-func (b *crashBed) host0() error {
-	rules, err := b.host.Output("sh", "-ec", "nft list chain ip stellar postrouting; nft list chain ip stellar opened-uplinks; nft list set ip stellar opened")
+func (b *crashNode) host0() error {
+	rules, err := b.host.Output("nft", "list chain ip stellar postrouting; list chain ip stellar opened-uplinks; list set ip stellar opened")
 	if err != nil {
 		return err
 	}
@@ -366,7 +369,7 @@ func podAttachment(id string, pod *testx.NetNS) api.Attachment {
 }
 
 // add is CNI's ADD; a success is an acknowledgement.
-func (b *crashBed) add(id string, pod *testx.NetNS) error {
+func (b *crashNode) add(id string, pod *testx.NetNS) error {
 	ctx, cancel := b.ctx()
 	defer cancel()
 	added, err := b.api.AddAttachment(ctx, api.AttachmentSpec{Attachment: podAttachment(id, pod)})
@@ -378,7 +381,7 @@ func (b *crashBed) add(id string, pod *testx.NetNS) error {
 }
 
 // del is CNI's DEL.
-func (b *crashBed) del(id string, pod *testx.NetNS) error {
+func (b *crashNode) del(id string, pod *testx.NetNS) error {
 	ctx, cancel := b.ctx()
 	defer cancel()
 	_, err := b.api.DelAttachment(ctx, podAttachment(id, pod))
@@ -393,7 +396,7 @@ func (b *crashBed) del(id string, pod *testx.NetNS) error {
 }
 
 // pings fails the test unless a namespace gets an answer from an address.
-func (b *crashBed) pings(from *testx.NetNS, to netip.Addr) {
+func (b *crashNode) pings(from *testx.NetNS, to netip.Addr) {
 	b.t.Helper()
 	if out, err := from.Output("ping", "-c", "2", "-i", "0.1", "-w", pingWait, to.String()); err != nil {
 		b.t.Errorf("%v\n%s", err, out)

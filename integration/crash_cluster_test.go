@@ -12,7 +12,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/failpoint"
@@ -25,14 +24,13 @@ import (
 var (
 	joinerCrashes = []failpoint.Name{
 		failpoint.JoinToken, failpoint.JoinAnswered, failpoint.JoinCertificate, failpoint.JoinInstalled, failpoint.JoinStored,
-		failpoint.InitMoved, failpoint.RaftLogged, failpoint.NodeClaimed, failpoint.NodeRemembered, failpoint.RoutesApply, failpoint.RoutesApplied,
 	}
 	admitterCrashes = []failpoint.Name{
 		failpoint.AdmitRegister, failpoint.AdmitRegistered, failpoint.AdmitSigned, failpoint.AdmitAdded,
-		failpoint.MemberChange, failpoint.MemberChanged, failpoint.RaftProposed,
+		failpoint.MemberChange, failpoint.MemberChanged,
 	}
 	leaverCrashes    = []failpoint.Name{failpoint.LeaveHandOver, failpoint.LeaveBury, failpoint.LeaveBuried, failpoint.LeaveOut}
-	forwarderCrashes = []failpoint.Name{failpoint.RaftForward, failpoint.RaftForwarded, failpoint.RaftApply, failpoint.RaftLogged}
+	forwarderCrashes = []failpoint.Name{failpoint.RaftForward, failpoint.RaftForwarded}
 	leaderCrashes    = []failpoint.Name{failpoint.RaftReceived, failpoint.RaftAnswer}
 	transferCrashes  = []failpoint.Name{failpoint.TransferBegin, failpoint.TransferDone}
 	promotedCrashes  = []failpoint.Name{failpoint.CAKeyReceived}
@@ -45,13 +43,13 @@ var clusterCrashes = [][]failpoint.Name{
 
 // crashPair is a cluster of a, and of b now and then.
 type crashPair struct {
-	a, b  *crashBed
+	a, b  *crashNode
 	token string
 }
 
 // enter has b join. dying is the node that is to end at a failpoint on the way, nil
 // for none; it is started once, and b asks again, by the same token, if it must.
-func (c *crashPair) enter(dying *crashBed, p failpoint.Name) {
+func (c *crashPair) enter(dying *crashNode, p failpoint.Name) {
 	t := c.b.node.t
 	t.Helper()
 	c.token = c.a.token()
@@ -81,8 +79,8 @@ func (c *crashPair) works() {
 	c.b.node.t.Helper()
 	id := unique("pair")
 	c.b.runs(id)
-	c.b.reaches(id, c.a.held[key("anchor")].String())
-	c.a.reaches("anchor", c.b.held[key(id)].String())
+	c.b.awaitPacket(id, c.a.held[key("anchor")].String())
+	c.a.awaitPacket("anchor", c.b.held[key(id)].String())
 	c.a.members("a", "b")
 	sameState(c.testing(), []*node{c.a.node, c.b.node})
 	c.a.check()
@@ -94,7 +92,7 @@ func (c *crashPair) works() {
 func (c *crashPair) testing() *testing.T { return c.b.node.t.(*testing.T) }
 
 // members waits until exactly these are members, with a subnet and a place in Raft.
-func (b *crashBed) members(names ...string) {
+func (b *crashNode) members(names ...string) {
 	b.t.Helper()
 	want := fmt.Sprint(names)
 	b.eventually("the members are "+want, func() error {
@@ -181,45 +179,47 @@ func (c *crashPair) on(t *testing.T, op string, p failpoint.Name, fn func()) {
 	}
 }
 
-// TestFaultCrashJoin: a node or the leader dies at each step of a join, the node at
+// testJoinCrashes: a node or the leader dies at each step of a join, the node at
 // each of its leave.
-func TestFaultCrashJoin(t *testing.T) {
+func testJoinCrashes(t *testing.T) {
+	if len(leaverCrashes) > len(admitterCrashes) {
+		t.Fatal("each crash of a leave needs a join before it")
+	}
 	lan := testx.NewLAN(t, 2)
-	c := &crashPair{a: newCrashBed(t, lan, 0), b: newCrashBed(t, lan, 1)}
+	c := &crashPair{a: newCrashNode(t, lan, 0), b: newCrashNode(t, lan, 1)}
 	c.b.mayLog = "level=ERROR" // it is removed by its own wish; races and panics are looked for all the same
 	c.a.restart("--init")
 	c.a.runs("anchor")
 	c.b.startAgent()
 	watchKernels(t, c.a.node, c.b.node)
-	began := time.Now()
-	for _, p := range inOrder(t, joinerCrashes) {
+	for _, p := range joinerCrashes {
 		c.on(t, "joining", p, func() { c.enter(c.b, p); c.works(); c.leaves("") })
 	}
-	for _, p := range inOrder(t, admitterCrashes) {
-		c.on(t, "admitting", p, func() { c.enter(c.a, p); c.works(); c.leaves("") })
+	for i, p := range admitterCrashes {
+		c.on(t, "admitting", p, func() { c.enter(c.a, p); c.works() })
+		if i >= len(leaverCrashes) {
+			c.leaves("")
+			continue
+		}
+		c.on(t, "leaving", leaverCrashes[i], func() { c.leaves(leaverCrashes[i]) })
 	}
-	for _, p := range inOrder(t, leaverCrashes) {
-		c.on(t, "leaving", p, func() { c.enter(nil, ""); c.works(); c.leaves(p) })
-	}
-	crashReport(t, "joins and leaves", len(joinerCrashes)+len(admitterCrashes)+len(leaverCrashes), began)
 }
 
-// TestFaultCrashForward: a node whose proposals go to the leader dies, or the leader
+// testForwardCrashes: a node whose proposals go to the leader dies, or the leader
 // does; leaders die that hand over, and new voters.
-func TestFaultCrashForward(t *testing.T) {
+func testForwardCrashes(t *testing.T) {
 	lan := testx.NewLAN(t, 3)
-	a, b, third := newCrashBed(t, lan, 0), newCrashBed(t, lan, 1), newCrashBed(t, lan, 2)
+	a, b, third := newCrashNode(t, lan, 0), newCrashNode(t, lan, 1), newCrashNode(t, lan, 2)
 	c := &crashPair{a: a, b: b}
 	a.restart("--init")
 	a.runs("anchor")
 	b.startAgent()
 	c.enter(nil, "")
 	watchKernels(t, a.node, b.node, third.node)
-	began := time.Now()
-	for _, p := range inOrder(t, forwarderCrashes) {
+	for _, p := range forwarderCrashes {
 		c.on(t, "forwarding", p, func() { b.dies(p, c.far()); c.works() })
 	}
-	for _, p := range inOrder(t, leaderCrashes) {
+	for _, p := range leaderCrashes {
 		c.on(t, "leading", p, func() { c.leaderDies(p); c.works() })
 	}
 	for _, p := range promotedCrashes {
@@ -237,17 +237,16 @@ func TestFaultCrashForward(t *testing.T) {
 	}
 	third.startAgent()
 	third.join(a.node, a.token())
-	trio := []*crashBed{a, b, third}
+	trio := []*crashNode{a, b, third}
 	nodes := []*node{a.node, b.node, third.node}
 	awaitVoters(t, nodes)
 	for _, p := range transferCrashes {
 		c.on(t, "handing over", p, func() { c.handOver(p, trio, nodes) })
 	}
-	crashReport(t, "forwarding, leading, handing over", len(forwarderCrashes)+len(leaderCrashes)+len(promotedCrashes)+len(transferCrashes), began)
 }
 
 // handOver: the leader of three ends while it hands over.
-func (c *crashPair) handOver(p failpoint.Name, trio []*crashBed, nodes []*node) {
+func (c *crashPair) handOver(p failpoint.Name, trio []*crashNode, nodes []*node) {
 	t := c.testing()
 	t.Helper()
 	leader, _ := leaderIn(t, nodes, c.a.node)
@@ -274,7 +273,7 @@ func (c *crashPair) far() crashOp {
 		during: func() { c.b.runContainer(testx.Run{ID: id, Labels: networked()}) },
 		after: func() {
 			c.b.settled(id)
-			c.b.reaches(id, c.a.held[key("anchor")].String())
+			c.b.awaitPacket(id, c.a.held[key("anchor")].String())
 			c.b.removes(id)
 		},
 	}
@@ -289,6 +288,6 @@ func (c *crashPair) leaderDies(p failpoint.Name) {
 	c.a.awaitCrash(p)
 	c.a.restart()
 	c.b.settled(id)
-	c.b.reaches(id, c.a.held[key("anchor")].String())
+	c.b.awaitPacket(id, c.a.held[key("anchor")].String())
 	c.b.removes(id)
 }

@@ -29,13 +29,13 @@ type crashOp struct {
 }
 
 // dies has the operation meet its end at a failpoint, and checks what is left.
-func (b *crashBed) dies(p failpoint.Name, op crashOp) {
+func (b *crashNode) dies(p failpoint.Name, op crashOp) {
 	b.t.Helper()
 	b.diesAt(p, 1, op)
 }
 
 // diesAt is dies at the n-th arrival.
-func (b *crashBed) diesAt(p failpoint.Name, n int, op crashOp) {
+func (b *crashNode) diesAt(p failpoint.Name, n int, op crashOp) {
 	b.t.Helper()
 	if !b.running() { // an earlier case has failed
 		b.restart()
@@ -55,14 +55,14 @@ func (b *crashBed) diesAt(p failpoint.Name, n int, op crashOp) {
 
 // attach: a container is started. Whenever the agent dies, it has its network when
 // the agent is back, and it can go.
-func (b *crashBed) attach() crashOp {
+func (b *crashNode) attach() crashOp {
 	id := unique("attach")
 	return crashOp{
 		during: func() { b.runContainer(testx.Run{ID: id, Labels: networked()}) },
 		after: func() {
 			b.settled(id)
-			b.reaches(id, b.held[key("anchor")].String())
-			b.reaches("anchor", b.held[key(id)].String())
+			b.awaitPacket(id, b.held[key("anchor")].String())
+			b.awaitPacket("anchor", b.held[key(id)].String())
 			b.check()
 			b.removes(id)
 		},
@@ -71,14 +71,14 @@ func (b *crashBed) attach() crashOp {
 
 // attachHeld is attach with time for the program to come to its first instruction
 // before its network is there.
-func (b *crashBed) attachHeld() crashOp {
+func (b *crashNode) attachHeld() crashOp {
 	op := b.attach()
 	op.before = func() { b.arm(failpoint.AgentBind, failctl.Sleep, 1, 500*time.Millisecond) }
 	return op
 }
 
 // detach: a container is deleted.
-func (b *crashBed) detach() crashOp {
+func (b *crashNode) detach() crashOp {
 	id := unique("detach")
 	return crashOp{
 		before: func() { b.runs(id) },
@@ -93,7 +93,7 @@ func (b *crashBed) detach() crashOp {
 
 // cniAdd: a CNI client's ADD. After a failure the client sends DEL, as the protocol
 // asks for, and may try again.
-func (b *crashBed) cniAdd() crashOp {
+func (b *crashNode) cniAdd() crashOp {
 	id := unique("add")
 	return crashOp{
 		during: func() { _ = b.add(id, b.pod) },
@@ -109,7 +109,7 @@ func (b *crashBed) cniAdd() crashOp {
 }
 
 // cniAddAgain: the client does not send DEL but asks again.
-func (b *crashBed) cniAddAgain() crashOp {
+func (b *crashNode) cniAddAgain() crashOp {
 	op, id := b.cniAdd(), unique("again")
 	op.during = func() { _ = b.add(id, b.pod) }
 	op.after = func() {
@@ -125,7 +125,7 @@ func (b *crashBed) cniAddAgain() crashOp {
 }
 
 // cniDel: a CNI client's DEL, which it repeats when it has no answer.
-func (b *crashBed) cniDel() crashOp {
+func (b *crashNode) cniDel() crashOp {
 	id := unique("del")
 	return crashOp{
 		before: func() { b.must(b.add(id, b.pod)) },
@@ -135,7 +135,7 @@ func (b *crashBed) cniDel() crashOp {
 }
 
 // cniDown: a CNI client's DEL of a container of containerd, which keeps its address.
-func (b *crashBed) cniDown() crashOp {
+func (b *crashNode) cniDown() crashOp {
 	id := unique("down")
 	at := api.Attachment{Network: "stellar", ContainerID: "default-" + id, Ifname: "eth0"}
 	return crashOp{
@@ -167,7 +167,7 @@ func (b *crashBed) cniDown() crashOp {
 }
 
 // comeBack: the agent is started while containers run.
-func (b *crashBed) comeBack() crashOp {
+func (b *crashNode) comeBack() crashOp {
 	return crashOp{during: func() {
 		_ = b.stopAgent(syscall.SIGKILL)
 		b.launch()
@@ -175,7 +175,7 @@ func (b *crashBed) comeBack() crashOp {
 }
 
 // newNodeHere: the node is made anew, as on its first day, while containers run.
-func (b *crashBed) newNodeHere() crashOp {
+func (b *crashNode) newNodeHere() crashOp {
 	return crashOp{
 		before: func() {
 			_ = b.stopAgent(syscall.SIGTERM)
@@ -191,7 +191,7 @@ func (b *crashBed) newNodeHere() crashOp {
 }
 
 // makeNew is diesAt for newNodeHere, which needs --init after the crash as well.
-func (b *crashBed) makeNew(p failpoint.Name, n int) {
+func (b *crashNode) makeNew(p failpoint.Name, n int) {
 	b.t.Helper()
 	op := b.newNodeHere()
 	op.before()
@@ -206,7 +206,7 @@ func (b *crashBed) makeNew(p failpoint.Name, n int) {
 
 // halfMade: the agent dies once between a link and its alias, and again when it finds
 // that link.
-func (b *crashBed) halfMade() crashOp {
+func (b *crashNode) halfMade() crashOp {
 	op := b.attach()
 	begin := op.during
 	op.during = func() {
@@ -222,7 +222,7 @@ func (b *crashBed) halfMade() crashOp {
 
 // inFlight: a lease is in the journal, its proposal hangs; the agent dies, and again
 // when it proposes it once more.
-func (b *crashBed) inFlight() crashOp {
+func (b *crashNode) inFlight() crashOp {
 	op := b.attach()
 	begin := op.during
 	op.during = func() {
@@ -239,14 +239,14 @@ func (b *crashBed) inFlight() crashOp {
 }
 
 // rotate: a write of the journal fails, so it is written anew.
-func (b *crashBed) rotate() crashOp {
+func (b *crashNode) rotate() crashOp {
 	op := b.attach()
 	op.before = func() { b.arm(failpoint.JournalAppend, failctl.Error, 1, 0) }
 	return op
 }
 
 // commands: entries come until Raft takes a snapshot.
-func (b *crashBed) commands() crashOp {
+func (b *crashNode) commands() crashOp {
 	return crashOp{during: func() {
 		for range 100 {
 			for _, verb := range []string{"reserve", "release"} {
@@ -259,7 +259,7 @@ func (b *crashBed) commands() crashOp {
 }
 
 // backup: the state is saved to a file.
-func (b *crashBed) backup() crashOp {
+func (b *crashNode) backup() crashOp {
 	file := filepath.Join(b.dir, unique("backup"))
 	return crashOp{
 		during: func() { _, _ = b.run("raft", "snapshot", "save", file) },
@@ -268,7 +268,7 @@ func (b *crashBed) backup() crashOp {
 }
 
 // restore: a backup is restored that knows of a lease too many and of one too few.
-func (b *crashBed) restore() crashOp {
+func (b *crashNode) restore() crashOp {
 	file := filepath.Join(b.dir, unique("backup"))
 	gone, late := unique("gone"), unique("late")
 	return crashOp{
@@ -291,14 +291,14 @@ func (b *crashBed) restore() crashOp {
 }
 
 // reroute: somebody has deleted a route.
-func (b *crashBed) reroute() crashOp {
+func (b *crashNode) reroute() crashOp {
 	return crashOp{during: func() {
 		b.host.Run(b.t, "ip", "route", "del", "unreachable", "172.16.0.0/12", "metric", b.metric())
 	}}
 }
 
 // twoRoutes: a starting agent has one route to add and one to delete.
-func (b *crashBed) twoRoutes() crashOp {
+func (b *crashNode) twoRoutes() crashOp {
 	const stray = "172.31.0.0/22"
 	return crashOp{
 		before: func() {
@@ -319,7 +319,7 @@ func (b *crashBed) twoRoutes() crashOp {
 }
 
 // metric is that of the route of the whole network.
-func (b *crashBed) metric() string {
+func (b *crashNode) metric() string {
 	fields := strings.Fields(b.host.Run(b.t, "ip", "route", "show", "exact", "172.16.0.0/12", "type", "unreachable"))
 	for i, f := range fields {
 		if f == "metric" {
@@ -329,7 +329,7 @@ func (b *crashBed) metric() string {
 	return "0"
 }
 
-func (b *crashBed) must(err error) {
+func (b *crashNode) must(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatalf("%v\n%s", err, b.tail())

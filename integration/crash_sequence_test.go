@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/failpoint"
@@ -16,10 +15,10 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestFaultCrashSequence: the agent dies between any two netlink requests of an attach, and of
+// testSequenceCrashes: the agent dies between any two netlink requests of an attach, and of
 // the bridge's creation. After one restart the kernel has what an undisturbed agent makes.
-func TestFaultCrashSequence(t *testing.T) {
-	b, began := newLoneBed(t), time.Now()
+func testSequenceCrashes(t *testing.T) {
+	b := startLoneCrashNode(t, config.ModeBridge)
 	const p = failpoint.NetSequence
 	b.runs("reference")
 	want := b.endpointState("reference")
@@ -35,7 +34,7 @@ func TestFaultCrashSequence(t *testing.T) {
 				during: func() { b.runContainer(testx.Run{ID: id, Labels: networked()}) },
 				after: func() {
 					b.settled(id)
-					b.reaches(id, b.held[key("anchor")].String())
+					b.awaitPacket(id, b.held[key("anchor")].String())
 					if got := b.endpointState(id); got != want {
 						b.t.Errorf("after the crash:\n%s\nundisturbed:\n%s", got, want)
 					}
@@ -50,36 +49,32 @@ func TestFaultCrashSequence(t *testing.T) {
 	}
 	b.removes("reference")
 
-	if b.mode != config.ModeRouted {
-		// The requests before the bridge is complete: count them up to a crash there.
-		op := b.newNodeHere()
-		op.before()
-		before := b.table.Reached(string(p))
-		b.arm(failpoint.NetBridgeSet, failctl.Crash, 1, 0)
-		op.during()
-		b.awaitCrash(failpoint.NetBridgeSet)
-		steps := int(b.table.Reached(string(p)) - before)
-		b.restart("--init")
-		if steps < 3 {
-			t.Fatalf("a new bridge passes %s only %d times", p, steps)
-		}
-		for n := 1; n <= steps; n++ {
-			b.each(t, fmt.Sprintf("bridge-%d", n), p, func() {
-				b.makeNew(p, n)
-				b.checkBridgeMTU()
-			})
-		}
-		crashes += steps
+	// The requests before the bridge is complete: count them up to a crash there.
+	op := b.newNodeHere()
+	op.before()
+	before := b.table.Reached(string(p))
+	b.arm(failpoint.NetBridgeSet, failctl.Crash, 1, 0)
+	op.during()
+	b.awaitCrash(failpoint.NetBridgeSet)
+	steps := int(b.table.Reached(string(p)) - before)
+	b.restart("--init")
+	if steps < 3 {
+		t.Fatalf("a new bridge passes %s only %d times", p, steps)
+	}
+	for n := 1; n <= steps; n++ {
+		b.each(t, fmt.Sprintf("bridge-%d", n), p, func() {
+			b.makeNew(p, n)
+			b.checkBridgeMTU()
+		})
 	}
 	b.checkAll(true)
-	crashReport(t, "between netlink requests", crashes, began)
 }
 
 // endpointIdentity matches what differs between two endpoints that are configured alike.
 var endpointIdentity = regexp.MustCompile(`(?m)^\d+: |@if\d+|veth\w+|(\w\w:){5}\w\w|(link-netnsid|port_id|port_no|designated_port|\w+_timer) +\S+|alias .*`)
 
 // endpointState describes both ends of a container's link, without names, indexes and addresses.
-func (b *crashBed) endpointState(id string) string {
+func (b *crashNode) endpointState(id string) string {
 	b.t.Helper()
 	e := b.await(id, "attached")
 	inside := b.host.Run(b.t, "nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", b.pidOf(id)), "sh", "-ec", "ip -d address; ip route; ip neigh show nud permanent")
@@ -89,7 +84,7 @@ func (b *crashBed) endpointState(id string) string {
 }
 
 // checkBridgeMTU fails unless the bridge has an MTU of its own, which a port cannot lower.
-func (b *crashBed) checkBridgeMTU() {
+func (b *crashNode) checkBridgeMTU() {
 	b.t.Helper()
 	_ = b.stopAgent(syscall.SIGKILL) // it would repair the MTU
 	got := b.host.Run(b.t, "sh", "-ec", "ip link add small mtu 1300 master stellar0 type veth peer name small-peer; ip link show stellar0; ip link del small")

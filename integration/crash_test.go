@@ -3,106 +3,84 @@
 package integration
 
 import (
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // crashCase says in which operation failpoints are reached.
 type crashCase struct {
 	op    string
-	make  func(*crashBed) crashOp
+	make  func(*crashNode) crashOp
 	reach []failpoint.Name
 }
 
-// nodeCrashes are those of one node. Every failpoint is in this table or in those of
-// clusters; some are in several.
+// nodeCrashes are those of one node. Every failpoint is in this table, in agentCrashes,
+// in firstDay or in those of clusters, once.
 var nodeCrashes = []crashCase{
-	{"attach", (*crashBed).attach, []failpoint.Name{
-		failpoint.AgentBind, failpoint.AgentBound, failpoint.AgentAttached, failpoint.AgentSettled,
-		failpoint.HolderPicked, failpoint.HolderBegun, failpoint.HolderCommitted, failpoint.HolderWritten,
+	{"attach", (*crashNode).attach, []failpoint.Name{
+		failpoint.AgentBind, failpoint.AgentBound, failpoint.AgentSettled,
+		failpoint.HolderPicked, failpoint.HolderBegun, failpoint.HolderCommitted,
 		failpoint.JournalAppend, failpoint.JournalWritten, failpoint.JournalSynced,
 		failpoint.RaftPropose, failpoint.RaftLog, failpoint.RaftLogged, failpoint.RaftApply, failpoint.RaftApplied, failpoint.RaftProposed,
-		failpoint.NetVeth, failpoint.NetLink, failpoint.NetAlias, failpoint.NetInside, failpoint.NetRunning,
+		failpoint.NetVeth, failpoint.NetInside, failpoint.NetRunning,
 		failpoint.HoldSeized, failpoint.HoldRelease,
 	}},
-	{"attach late", (*crashBed).attachHeld, []failpoint.Name{failpoint.HoldAtExec, failpoint.HoldDetached}},
-	{"half made", (*crashBed).halfMade, []failpoint.Name{failpoint.NetHalfMade}},
-	{"in flight", (*crashBed).inFlight, []failpoint.Name{failpoint.HolderFlight}},
-	{"rotate", (*crashBed).rotate, []failpoint.Name{
+	{"attach late", (*crashNode).attachHeld, []failpoint.Name{failpoint.HoldAtExec, failpoint.HoldDetached}},
+	{"half made", (*crashNode).halfMade, []failpoint.Name{failpoint.NetHalfMade}},
+	{"in flight", (*crashNode).inFlight, []failpoint.Name{failpoint.HolderFlight}},
+	{"rotate", (*crashNode).rotate, []failpoint.Name{
 		failpoint.JournalRewrite, failpoint.JournalRewritten, failpoint.JournalRenamed, failpoint.JournalRotated,
 	}},
-	{"detach", (*crashBed).detach, []failpoint.Name{
-		failpoint.AgentDetach, failpoint.AgentDetached, failpoint.AgentRelease, failpoint.AgentReleased, failpoint.AgentForget,
+	{"detach", (*crashNode).detach, []failpoint.Name{
+		failpoint.AgentDetach, failpoint.AgentDetached, failpoint.AgentRelease, failpoint.AgentForget,
 		failpoint.HolderReleasing, failpoint.HolderReleased, failpoint.HolderReplicate, failpoint.HolderReplicated, failpoint.HolderForget,
-		failpoint.JournalWritten, failpoint.RaftPropose, failpoint.RaftApplied,
 	}},
-	{"cni add", (*crashBed).cniAdd, []failpoint.Name{
-		failpoint.RequestEntered, failpoint.RequestWrite, failpoint.RequestWritten,
-		failpoint.AgentBound, failpoint.AgentAttached, failpoint.FileCreated, failpoint.FileSynced, failpoint.FileRenamed,
+	{"cni add", (*crashNode).cniAdd, []failpoint.Name{
+		failpoint.RequestEntered, failpoint.RequestWrite,
+		failpoint.AgentAttached, failpoint.FileCreated, failpoint.FileSynced, failpoint.FileRenamed,
 		failpoint.NetLink, failpoint.HolderWritten,
 	}},
-	{"cni add again", (*crashBed).cniAddAgain, []failpoint.Name{
-		failpoint.RequestEntered, failpoint.RequestWritten, failpoint.AgentBound, failpoint.AgentAttached, failpoint.NetAlias,
-	}},
-	{"cni del", (*crashBed).cniDel, []failpoint.Name{
-		failpoint.AgentDetached, failpoint.AgentReleased, failpoint.RequestDrop, failpoint.RequestDropped,
+	{"cni add again", (*crashNode).cniAddAgain, []failpoint.Name{failpoint.RequestWritten, failpoint.NetAlias}},
+	{"cni del", (*crashNode).cniDel, []failpoint.Name{
+		failpoint.AgentReleased, failpoint.RequestDrop, failpoint.RequestDropped,
 		failpoint.NetRemove, failpoint.NetRemoved,
 	}},
-	{"cni down", (*crashBed).cniDown, []failpoint.Name{failpoint.AttachmentDown, failpoint.AgentDetach, failpoint.AgentDetached}},
-	{"come back", (*crashBed).comeBack, []failpoint.Name{
+	{"cni down", (*crashNode).cniDown, []failpoint.Name{failpoint.AttachmentDown}},
+}
+
+// agentCrashes are those of one node that no container causes.
+var agentCrashes = []crashCase{
+	{"come back", (*crashNode).comeBack, []failpoint.Name{
 		failpoint.NodeClaim, failpoint.NodeClaimed, failpoint.NodePrepared, failpoint.NodeUp,
 		failpoint.HolderMerged, failpoint.HolderAdopted, failpoint.AgentAdopt, failpoint.AgentAdopted,
-		failpoint.NetAdopt, failpoint.NetIsolation, failpoint.NetFilter, failpoint.NetFilterSet, failpoint.SnapshotRead, failpoint.SnapshotRestored,
+		failpoint.NetAdopt, failpoint.NetIsolation, failpoint.NetFilter, failpoint.NetFilterSet, failpoint.SnapshotRead,
 	}},
-	{"snapshot", (*crashBed).commands, []failpoint.Name{failpoint.SnapshotPersist, failpoint.SnapshotPersisted, failpoint.SnapshotNamed}},
-	{"backup", (*crashBed).backup, []failpoint.Name{failpoint.BackupSave}},
-	{"restore", (*crashBed).restore, []failpoint.Name{
-		failpoint.BackupChecked, failpoint.BackupSave, failpoint.BackupSaved, failpoint.BackupRestore, failpoint.SnapshotNamed,
-		failpoint.SnapshotRead, failpoint.SnapshotRestored, failpoint.BackupRestored, failpoint.HolderStray,
+	{"snapshot", (*crashNode).commands, []failpoint.Name{failpoint.SnapshotPersist, failpoint.SnapshotPersisted, failpoint.SnapshotNamed}},
+	{"backup", (*crashNode).backup, []failpoint.Name{failpoint.BackupSave}},
+	{"restore", (*crashNode).restore, []failpoint.Name{
+		failpoint.BackupChecked, failpoint.BackupSaved, failpoint.BackupRestore,
+		failpoint.SnapshotRestored, failpoint.BackupRestored, failpoint.HolderStray,
 	}},
-	{"reroute", (*crashBed).reroute, []failpoint.Name{failpoint.RoutesApply, failpoint.RoutesApplied}},
-	{"two routes", (*crashBed).twoRoutes, []failpoint.Name{failpoint.RoutesPartial}},
+	{"reroute", (*crashNode).reroute, []failpoint.Name{failpoint.RoutesApply, failpoint.RoutesApplied}},
+	{"two routes", (*crashNode).twoRoutes, []failpoint.Name{failpoint.RoutesPartial}},
 }
 
 // firstDay are the failpoints of a node that is made.
 var firstDay = []failpoint.Name{
 	failpoint.InitKeys, failpoint.InitFilled, failpoint.InitMoved, failpoint.NodeRemembered,
-	failpoint.NetBridge, failpoint.NetBridgeSet, failpoint.NetBridgeReady, failpoint.NetGateway, failpoint.NetFilter,
-	failpoint.JournalRewrite, failpoint.JournalRenamed, failpoint.FileCreated, failpoint.RoutesApply,
+	failpoint.NetBridge, failpoint.NetBridgeSet, failpoint.NetBridgeReady,
 }
 
-// inOrder returns list as it is, or in an order that the seed of a long run decides.
-func inOrder[T any](t *testing.T, list []T) []T {
+// startLoneCrashNode makes a node with a container and a CNI client's attachment that stay.
+func startLoneCrashNode(t *testing.T, mode string) *crashNode {
 	t.Helper()
-	seed := faults.Seed(t, "./integration")
-	list = slices.Clone(list)
-	if seed > 1 {
-		rand.New(rand.NewPCG(seed, 0)).Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
-	}
-	return list
-}
-
-// crashReport is the suite's row of crashes that have left nothing behind.
-func crashReport(t *testing.T, where string, crashes int, began time.Time) {
-	t.Helper()
-	if !t.Failed() {
-		faults.Report(t, faults.RealContainerd, "crash at failpoints, "+where,
-			"%d crashes, 0 leaks, 0 doubles after one restart, in %s", crashes, time.Since(began).Round(time.Second))
-	}
-}
-
-// newLoneBed makes a node with a container and a CNI client's attachment that stay.
-func newLoneBed(t *testing.T) *crashBed {
-	t.Helper()
-	b := newCrashBed(t, testx.NewLAN(t, 1), 0)
+	b := newCrashNode(t, testx.NewLAN(t, 1), 0)
+	b.mode = mode
 	b.pod, b.keptPod = testx.NewNetNS(t), testx.NewNetNS(t)
 	b.restart("--init")
 	watchKernels(t, b.node).add(t, b.pod, b.keptPod)
@@ -112,8 +90,8 @@ func newLoneBed(t *testing.T) *crashBed {
 	return b
 }
 
-// each runs fn as a subtest of the bed's for every crash.
-func (b *crashBed) each(t *testing.T, op string, p failpoint.Name, fn func()) {
+// each runs fn as a subtest for one crash.
+func (b *crashNode) each(t *testing.T, op string, p failpoint.Name, fn func()) {
 	t.Run(op+"/"+strings.ReplaceAll(string(p), "/", "."), func(sub *testing.T) {
 		b.node.t = sub
 		defer func() { b.node.t = t }()
@@ -121,63 +99,57 @@ func (b *crashBed) each(t *testing.T, op string, p failpoint.Name, fn func()) {
 	})
 }
 
-// reachable reports whether the default network passes a failpoint in the node's mode.
-func (b *crashBed) reachable(p failpoint.Name) bool {
-	if b.mode == config.ModeRouted {
-		return p != failpoint.NetVeth && !strings.HasPrefix(string(p), string(failpoint.NetBridge))
+// TestFaultCrashes kills an agent at each failpoint, starts it once, and expects that nothing is lost, doubled or left
+// over. Containerd, runc, kernel and Raft are real.
+func TestFaultCrashes(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]func(*testing.T){
+		"coverage":   testCrashesCover,
+		"containers": func(t *testing.T) { testNodeCrashes(t, nodeCrashes) },
+		"agent":      func(t *testing.T) { testNodeCrashes(t, agentCrashes) },
+		"first day":  func(t *testing.T) { testFirstDayCrashes(t, config.ModeBridge, firstDay...) },
+		"routed":     func(t *testing.T) { testFirstDayCrashes(t, config.ModeRouted, failpoint.NetGateway) },
+		"netlink":    testSequenceCrashes,
+		"join":       testJoinCrashes,
+		"forward":    testForwardCrashes,
+		"errors":     testFailpointErrors,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t)
+		})
 	}
-	return p != failpoint.NetGateway
 }
 
-// TestFaultCrashNode: the agent of a node dies at each failpoint, within everything
-// that reaches it, and is started once. Real containerd, runc, kernel and Raft.
-func TestFaultCrashNode(t *testing.T) {
-	b, began, crashes := newLoneBed(t), time.Now(), 0
-	for _, c := range inOrder(t, nodeCrashes) {
+func testNodeCrashes(t *testing.T, cases []crashCase) {
+	b := startLoneCrashNode(t, config.ModeBridge)
+	for _, c := range cases {
 		for _, p := range c.reach {
-			if b.reachable(p) {
-				b.each(t, c.op, p, func() { b.dies(p, c.make(b)) })
-				crashes++
-			}
+			b.each(t, c.op, p, func() { b.dies(p, c.make(b)) })
 		}
 	}
 	b.checkAll(true)
-	crashReport(t, "one node", crashes, began)
 }
 
-// TestFaultCrashFirstDay: the same for a node that is made, in whose network
-// containers wait.
-func TestFaultCrashFirstDay(t *testing.T) {
-	b, began := newLoneBed(t), time.Now()
-	for _, p := range inOrder(t, firstDay) {
-		if b.reachable(p) {
-			b.each(t, "init", p, func() { b.makeNew(p, 1) })
-		}
+// testFirstDayCrashes crashes a node that is made, in whose network containers wait.
+func testFirstDayCrashes(t *testing.T, mode string, points ...failpoint.Name) {
+	b := startLoneCrashNode(t, mode)
+	for _, p := range points {
+		b.each(t, "init", p, func() { b.makeNew(p, 1) })
 	}
 	b.checkAll(true)
-	crashReport(t, "a node that is made", len(firstDay), began)
 }
 
-// TestFaultCrashCovers: there is a crash for every failpoint. That the failpoint is
+// testCrashesCover: there is a crash for every failpoint. That the failpoint is
 // reached there, each crash proves by its end.
-func TestFaultCrashCovers(t *testing.T) {
-	covered := map[failpoint.Name]bool{failpoint.NetSequence: true} // TestFaultCrashSequence
-	for _, c := range nodeCrashes {
-		for _, p := range c.reach {
-			covered[p] = true
-		}
-	}
-	for _, p := range firstDay {
-		covered[p] = true
-	}
-	for _, list := range clusterCrashes {
-		for _, p := range list {
-			covered[p] = true
-		}
+func testCrashesCover(t *testing.T) {
+	covered := slices.Concat(firstDay, slices.Concat(clusterCrashes...), []failpoint.Name{failpoint.NetGateway, failpoint.NetSequence})
+	for _, c := range slices.Concat(nodeCrashes, agentCrashes) {
+		covered = append(covered, c.reach...)
 	}
 	for _, p := range failpoint.All() {
-		if !covered[p.Name] {
-			t.Errorf("no crash at %s: give it a case in nodeCrashes, firstDay or clusterCrashes", p.Name)
+		if !slices.Contains(covered, p.Name) {
+			t.Errorf("no crash at %s: give it a case in nodeCrashes, agentCrashes, firstDay or clusterCrashes", p.Name)
 		}
 	}
 }

@@ -92,13 +92,6 @@ func (b *engineBed) serve(name string, flags ...string) string {
 	return out[len(out)-1] // after any warnings
 }
 
-// serveByCtr starts a container of a node's containerd that answers on port 80 with its id.
-func serveByCtr(n *node, id string, labels map[string]string) {
-	n.t.Helper()
-	n.runContainer(testx.Run{ID: id, Image: testx.ProbeName, Labels: labels, Args: []string{"probe", "respond", id, "80"}})
-	n.await(id, "attached")
-}
-
 // answeredBy waits until a call is answered by the server of that name.
 func (b *engineBed) answeredBy(want, what string, call func() (string, error)) {
 	b.t.Helper()

@@ -53,17 +53,6 @@ func (b *node) dockerAddresses(name string) (list []string) {
 	return list
 }
 
-// interfaces returns the number of a container's interfaces, without the loopback.
-func (b *node) interfaces(name string) int {
-	return len(strings.Split(b.docker("exec", name, "ip", "-4", "-o", "addr"), "\n")) - 1
-}
-
-// answered returns the hosts that answer a ping from a container. It needs no agent.
-func (b *node) answered(container string, hosts ...string) []string {
-	script := "for host; do timeout 1 ping -c1 $host >/dev/null 2>&1 && echo $host & done; wait"
-	return slices.Sorted(slices.Values(strings.Fields(b.docker(append([]string{"exec", container, "sh", "-c", script, "sh"}, hosts...)...))))
-}
-
 // TestDockerNetworks: a network for all nodes, the tools, and the protections through restarts and Stellar's removal.
 func TestDockerNetworks(t *testing.T) {
 	t.Parallel()

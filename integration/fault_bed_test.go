@@ -30,10 +30,10 @@ const (
 	podsPerNode = 6
 )
 
-// faultBed is a cluster under load: each node has a containerd with one container
+// faultCluster is a cluster under load: each node has a containerd with one container
 // that is pinged from another node, and namespaces that clients attach and detach
 // by CNI's calls. Call finish at the end.
-type faultBed struct {
+type faultCluster struct {
 	t     testing.TB
 	rng   *rand.Rand // of the test's goroutine
 	seed  uint64
@@ -50,6 +50,7 @@ type faultBed struct {
 	pings    []func() (sent, missing int)
 
 	stopLoad func()
+	flapping bool // a flapping partition is in force
 }
 
 // holding is an owner that may have an address.
@@ -61,26 +62,24 @@ type holding struct {
 	resolved bool         // the last call was acknowledged
 }
 
-// faultOptions of a bed; the zero value has no extras.
+// faultOptions of a faultCluster; the zero value has no extras.
 type faultOptions struct {
-	build  string              // the agents' binary; "": the usual one
 	before func(nodes []*node) // runs before any agent starts
 	follow int                 // so many of the nodes, the last, follow the others
 	exact  bool                // at rest all of the hosts and the agents is what it was, not the links alone
 }
 
 // startFaults makes a cluster whose nodes all vote, but those that follow.
-func startFaults(t testing.TB, size int, o faultOptions) *faultBed {
+func startFaults(t testing.TB, size int, o faultOptions) *faultCluster {
 	t.Helper()
-	b := &faultBed{
+	b := &faultCluster{
 		t: t, seed: faults.Seed(t, "./integration"), api: map[*node]*client.Client{}, pods: map[*node]chan *testx.NetNS{},
 		hist: newHistory(), baseline: map[*node]int{}, steady: map[*node]endpoint{}, rest: map[*node]rest{},
 	}
 	b.rng = rand.New(rand.NewPCG(b.seed, uint64(size)))
 	lan := testx.NewLAN(t, size)
 	for i := range size {
-		n := newNode(t, lan, i, nodeOptions{flags: []string{"--config", writeConfig(t, faultConfig)}})
-		n.build = o.build
+		n := newNode(t, lan, i, nodeOptions{config: faultConfig})
 		b.nodes = append(b.nodes, n)
 	}
 	if o.before != nil {
@@ -130,7 +129,7 @@ func startFaults(t testing.TB, size int, o faultOptions) *faultBed {
 }
 
 // awaitAcked waits until each node has acknowledged a call since the given time of the history.
-func (b *faultBed) awaitAcked(when string, since int64) {
+func (b *faultCluster) awaitAcked(when string, since int64) {
 	b.t.Helper()
 	for _, n := range b.nodes {
 		n.eventually(when+": "+n.name+" acknowledges a call", func() error {
@@ -142,13 +141,20 @@ func (b *faultBed) awaitAcked(when string, since int64) {
 	}
 }
 
+// choose returns "the leader", "a node" that does not lead, or "all".
+func (b *faultCluster) choose(who string) []*node {
+	b.t.Helper()
+	leader, others := leaderIn(b.t, b.nodes, b.nodes[0])
+	return map[string][]*node{"the leader": {leader}, "a node": others[:1], "all": b.nodes}[who]
+}
+
 // upTo is a random time below limit.
-func (b *faultBed) upTo(limit time.Duration) time.Duration {
+func (b *faultCluster) upTo(limit time.Duration) time.Duration {
 	return time.Duration(b.rng.Int64N(int64(limit)))
 }
 
 // links counts the interfaces of a host.
-func (b *faultBed) links(n *node) int {
+func (b *faultCluster) links(n *node) int {
 	b.t.Helper()
 	c, err := nlx.Dial(netns.NsHandle(n.host.FD), unix.NETLINK_ROUTE)
 	if err != nil {
@@ -163,7 +169,7 @@ func (b *faultBed) links(n *node) int {
 }
 
 // settled waits until all nodes are ready, know one leader and can read what it has.
-func (b *faultBed) settled() {
+func (b *faultCluster) settled() {
 	b.t.Helper()
 	for _, n := range b.nodes {
 		n.awaitReady()
@@ -176,19 +182,10 @@ func (b *faultBed) settled() {
 	}
 }
 
-// verdict is what a test has found; it is shown only if nothing was wrong.
-type verdict struct {
-	ops, acked, samples, addresses, pings, missing int
-}
-
-func (v verdict) String() string {
-	return fmt.Sprintf("%d calls, %d acknowledged: 0 lost, 0 doubled (porcupine; %d samples of all kernels); %d of %d pings lost", v.ops, v.acked, v.samples, v.missing, v.pings)
-}
-
 // finish ends the load and fails the test unless everything promised holds: what
 // was acknowledged is there, on every node and in the kernel, and when it has been
 // given back nothing is left.
-func (b *faultBed) finish() verdict {
+func (b *faultCluster) finish() {
 	b.t.Helper()
 	b.stopLoad()
 	b.settled()
@@ -196,45 +193,31 @@ func (b *faultBed) finish() verdict {
 	b.replicated()
 	b.dropAll()
 	b.kernels.stop()
-	v := verdict{samples: b.kernels.samples, addresses: b.kernels.most}
 	for _, err := range b.kernels.errs {
 		b.t.Error(err)
 	}
 	for _, wrong := range b.kernels.wrong() {
 		b.t.Errorf("seen in the kernels: %s", wrong)
 	}
-	if v.samples < 10 || v.addresses < 2*len(b.nodes) {
-		b.t.Errorf("%d samples of at most %d addresses prove nothing", v.samples, v.addresses)
+	if b.kernels.samples < 10 || b.kernels.most < 2*len(b.nodes) {
+		b.t.Errorf("%d samples of at most %d addresses prove nothing", b.kernels.samples, b.kernels.most)
 	}
 	for i, lost := range b.pings {
-		sent, missing := lost()
-		v.pings, v.missing = v.pings+sent, v.missing+missing
-		if missing > 0 {
-			b.t.Errorf("%d of %d pings from %s lost", missing, sent, b.nodes[i].name)
-		}
-		if sent < 50 {
-			b.t.Errorf("%d pings from %s prove nothing", sent, b.nodes[i].name)
-		}
+		wantNoLoss(b.t, "from "+b.nodes[i].name, lost)
 	}
 	b.atRest()
-	ops := b.hist.snapshot()
-	v.ops = len(ops)
-	for _, o := range ops {
-		if o.acked {
-			v.acked++
-		}
-	}
+	ops, acked := b.hist.snapshot(), b.hist.acked("", 0)
 	for _, wrong := range judge(ops) {
 		b.t.Error(wrong)
 	}
-	if v.acked < 50 {
-		b.t.Errorf("%d acknowledged calls prove nothing", v.acked)
+	if acked < 50 {
+		b.t.Errorf("%d acknowledged calls prove nothing", acked)
 	}
-	return v
+	b.t.Logf("%d calls, %d acknowledged", len(ops), acked)
 }
 
 // holdings are what clients hold.
-func (b *faultBed) holdings() (all []*holding) {
+func (b *faultCluster) holdings() (all []*holding) {
 	b.held.Range(func(_, v any) bool {
 		all = append(all, v.(*holding))
 		return true
@@ -244,7 +227,7 @@ func (b *faultBed) holdings() (all []*holding) {
 
 // askAgain repeats the add of everything that is held: the answers belong to the
 // history, and must be what was acknowledged.
-func (b *faultBed) askAgain() {
+func (b *faultCluster) askAgain() {
 	b.t.Helper()
 	for _, h := range b.holdings() {
 		h.on.eventually("an answer for "+h.owner, func() error {
@@ -261,7 +244,7 @@ func (b *faultBed) askAgain() {
 }
 
 // replicated waits until every node shows every holding with its owner.
-func (b *faultBed) replicated() {
+func (b *faultCluster) replicated() {
 	b.t.Helper()
 	for _, h := range b.holdings() {
 		for _, n := range b.nodes {
@@ -290,7 +273,7 @@ func holds(a api.Address, owner string) error {
 }
 
 // dropAll gives everything back.
-func (b *faultBed) dropAll() {
+func (b *faultCluster) dropAll() {
 	b.t.Helper()
 	for _, h := range b.holdings() {
 		h.on.eventually(h.owner+" is given back", func() error { return b.del(-1, h) })
@@ -298,7 +281,7 @@ func (b *faultBed) dropAll() {
 }
 
 // atRest waits until nothing is left but the containers that never changed.
-func (b *faultBed) atRest() {
+func (b *faultCluster) atRest() {
 	b.t.Helper()
 	for _, n := range b.nodes {
 		n.eventually("the links of "+n.name+" are those of before", func() error {

@@ -1,59 +1,40 @@
-//go:build release
-
 package integration
 
 import (
 	"fmt"
 	"syscall"
-	"testing"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestFaultClockJumps: the wall clock of a node, of the leader, of all nodes jumps by
-// an hour, forward and back, while the agents run and while they start. Leases and
-// cool-downs do not count by it, and certificates allow for it.
-func TestFaultClockJumps(t *testing.T) {
-	bin := buildShifted(t)
-	var set []func(time.Duration)
-	b := startFaults(t, 3, faultOptions{before: func(nodes []*node) {
-		for _, n := range nodes {
-			set = append(set, n.clock(bin))
+// jumpClocks moves the wall clock of a node, of the leader and of all nodes by an hour and back, while the agents run
+// and while one starts. Leases and cool-downs do not count by it, and certificates allow for it.
+func (b *faultCluster) jumpClocks(setClock map[*node]func(time.Duration)) {
+	for _, jump := range []struct {
+		who string
+		by  time.Duration
+	}{{"a node", -time.Hour}, {"the leader", time.Hour}, {"all", -time.Hour}} {
+		chosen := b.choose(jump.who)
+		for _, n := range chosen {
+			setClock[n](jump.by)
 		}
-	}})
-	b.load()
-	jumps := 0
-	for _, by := range []time.Duration{time.Hour, -time.Hour} {
-		for _, who := range []string{"a node", "the leader", "all"} {
-			leader, others := leaderIn(t, b.nodes, b.nodes[0])
-			chosen := map[string][]*node{"a node": others[:1], "the leader": {leader}, "all": b.nodes}[who]
-			since := b.hist.now()
-			for _, n := range chosen {
-				set[n.name[0]-'a'](by)
-				jumps++
-			}
-			time.Sleep(2 * time.Second)
-			b.shows(chosen[0], by)
-			_ = chosen[0].stopAgent(syscall.SIGKILL) // every connection is made anew
-			chosen[0].returns()
-			b.settled()
-			time.Sleep(2 * time.Second)
-			b.awaitAcked(fmt.Sprintf("%s by %s", who, by), since)
-			for _, n := range chosen {
-				set[n.name[0]-'a'](0)
-				jumps++
-			}
-			b.settled()
+		time.Sleep(time.Second) // the cool-down
+		b.shows(chosen[0], jump.by)
+		_ = chosen[0].stopAgent(syscall.SIGKILL) // every connection is made anew
+		chosen[0].returns()
+		b.settled()
+		b.awaitAcked(fmt.Sprintf("%s by %s", jump.who, jump.by), b.hist.now())
+		for _, n := range chosen {
+			setClock[n](0)
 		}
+		b.settled()
 	}
-	faults.Report(t, faults.Both, "wall clock ± 1 h: a node's, the leader's, everyone's", "%d jumps, 6 restarts meanwhile: %s", jumps, b.finish())
 }
 
 // shows checks that the agent has the other time, or the test would prove nothing.
-func (b *faultBed) shows(n *node, by time.Duration) {
+func (b *faultCluster) shows(n *node, by time.Duration) {
 	b.t.Helper()
 	n.runContainer(testx.Run{ID: "wrong", Labels: networked("ip", "no address")})
 	n.await("wrong", "rejected")

@@ -1,17 +1,12 @@
-//go:build release
-
 package integration
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // TestFaultDamagedStore: a node whose store is damaged takes no part in anything, says
@@ -19,6 +14,7 @@ import (
 // incarnation with its subnet and all that runs. A damaged journal costs no more than
 // a restart.
 func TestFaultDamagedStore(t *testing.T) {
+	t.Parallel()
 	nodes := startCluster(t, 3)
 	awaitVoters(t, nodes)
 	a, c := nodes[0], nodes[2]
@@ -85,12 +81,5 @@ func TestFaultDamagedStore(t *testing.T) {
 		return err
 	})
 	sameState(t, nodes)
-	sent, missing := lost()
-	if missing > 0 {
-		t.Errorf("%d of %d pings lost", missing, sent)
-	}
-	if sent < 50 {
-		t.Errorf("%d pings prove nothing", sent)
-	}
-	faults.Report(t, faults.Both, "damaged store, damaged journal of one of 3 nodes", "rejoined with its subnet: %s", fmt.Sprintf("%d of %d pings lost", missing, sent))
+	wantNoLoss(t, "a damaged store and a damaged journal", lost)
 }

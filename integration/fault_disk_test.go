@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -17,19 +15,18 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/testx/faultfs"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
-// diskBed is a cluster whose nodes keep their data on disks that fail.
-type diskBed struct {
-	*faultBed
+// diskCluster is a cluster whose nodes keep their data on disks that fail.
+type diskCluster struct {
+	*faultCluster
 	disks map[*node]*faultfs.Disk
 }
 
-func startDisks(t testing.TB, size int) *diskBed {
+func startDisks(t testing.TB, size int) *diskCluster {
 	t.Helper()
-	b := &diskBed{disks: map[*node]*faultfs.Disk{}}
-	b.faultBed = startFaults(t, size, faultOptions{before: func(nodes []*node) {
+	b := &diskCluster{disks: map[*node]*faultfs.Disk{}}
+	b.faultCluster = startFaults(t, size, faultOptions{before: func(nodes []*node) {
 		for _, n := range nodes {
 			b.disks[n] = n.onDisk()
 			n.mayLog = "level=ERROR" // what is wrong is said; that nothing panics or races is looked at
@@ -91,28 +88,79 @@ func (n *node) reason(check string) (reason string) {
 	return reason
 }
 
-// rounds is how often each fault comes.
-func rounds() int {
-	if faults.Long() {
-		return 20
-	}
-	return 1
-}
-
-// TestFaultDiskHang: the leader's disk never answers again. Another leads, and
-// when the disk answers after all, the node follows, without a restart.
-func TestFaultDiskHang(t *testing.T) {
+// TestFaultDisks lets the disks of three voters hang, stall, fill up and fail under load, and cuts their power. Only a
+// power cut restarts an agent.
+func TestFaultDisks(t *testing.T) {
+	t.Parallel()
 	b := startDisks(t, 3)
 	b.load()
-	var worst time.Duration
-	for range rounds() {
-		worst = max(worst, b.hangLeader())
+	t.Logf("the leader's disk hangs, and another node leads after %s", b.hangLeader())
+
+	full := func(d *faultfs.Disk) { d.FailWrites(syscall.ENOSPC) }
+	for _, c := range []struct {
+		what, who string
+		fault     func(*faultfs.Disk)
+		says      string // what status says of the store; "": nothing
+	}{
+		{"fsync takes 2 s", "the leader", func(d *faultfs.Disk) { d.StallSyncs(2 * time.Second) }, ""},
+		{"the disk is full", "the leader", full, "no space left"},
+		{"the disk is full", "a node", full, "no space left"},
+		{"the disk is full", "all", full, "no space left"},
+		{"fsync fails", "the leader", func(d *faultfs.Disk) { d.FailSyncs(syscall.EIO) }, "input/output error"},
+	} {
+		t.Log(c.what, "on", c.who)
+		b.spoil(b.choose(c.who), c.fault, c.says)
 	}
-	faults.Report(t, faults.Both, "fsync hangs on the leader", "%d times, a new leader within %s: %s", rounds(), worst.Round(100*time.Millisecond), b.finish())
+
+	t.Log("power cuts")
+	b.cutPower(b.choose("the leader"), 0.5)
+	b.cutPower(b.nodes, 0)
+	b.cutPower(b.nodes, 0.5)
+	b.finish()
+}
+
+// spoil applies a fault to the nodes' disks for at least two seconds, and heals them. Unless says is empty, status must
+// name that cause.
+func (b *diskCluster) spoil(nodes []*node, fault func(*faultfs.Disk), says string) {
+	b.t.Helper()
+	for _, n := range nodes {
+		fault(b.disks[n])
+	}
+	time.Sleep(2 * time.Second) // A node wants to be elected, in a term that it cannot store.
+	for _, n := range nodes {
+		if says == "" {
+			continue
+		}
+		if why := n.reason("store"); !strings.Contains(why, says) && !strings.Contains(why, "has not answered") {
+			b.t.Errorf("status of %s lacks %q: %s", n.name, says, why)
+		}
+	}
+	for _, n := range nodes {
+		b.disks[n].Heal()
+	}
+	b.settled()
+}
+
+// cutPower cuts the power of the nodes under load, and starts them again. A page that was not fsynced survives with
+// the given probability.
+func (b *diskCluster) cutPower(nodes []*node, survives float64) {
+	b.t.Helper()
+	b.awaitAcked("before a power cut", b.hist.now())
+	time.Sleep(b.upTo(time.Second))
+	for _, n := range nodes {
+		_ = n.stopAgent(syscall.SIGKILL) // The error is the signal.
+	}
+	for _, n := range nodes {
+		if err := b.disks[n].PowerCut(b.rng, survives); err != nil {
+			b.t.Fatal(err)
+		}
+		n.startAgent()
+	}
+	b.settled()
 }
 
 // hangLeader hangs the leader's disk until another node leads, and returns how long that took.
-func (b *diskBed) hangLeader() (took time.Duration) {
+func (b *diskCluster) hangLeader() (took time.Duration) {
 	b.t.Helper()
 	leader, others := leaderIn(b.t, b.nodes, b.nodes[0])
 	b.disks[leader].Hang()

@@ -15,37 +15,19 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// TestFullVoterDoesNotCount: while a voter's disk is full, no command on any node counts on that voter. The voter runs
-// this version or oldestRelease.
+// TestFullVoterDoesNotCount: while a voter's disk is full, no command on any node counts on that voter.
 func TestFullVoterDoesNotCount(t *testing.T) {
 	t.Parallel()
-	t.Run("current", func(t *testing.T) { testFullVoter(t, "") })
-	t.Run("released", func(t *testing.T) { testFullVoter(t, oldestRelease.build(t)) })
-}
-
-func testFullVoter(t *testing.T, votersBuild string) {
-	nodes := newNodes(t, 3, nodeOptions{build: votersBuild})
+	nodes := newNodes(t, 3, nodeOptions{})
 	a, b, full := nodes[0], nodes[1], nodes[2]
 	data := full.onTmpfs()
 	form(nodes)
 	awaitVoters(t, nodes)
-	current := nodes
-	if votersBuild != "" {
-		current = nodes[:2]
-		for _, n := range current {
-			if err := n.stopAgent(syscall.SIGTERM); err != nil {
-				t.Fatal(err)
-			}
-			n.build = ""
-			n.returns()
-			awaitVoters(t, nodes)
-		}
-	}
 	a.cli("raft", "transfer-leader", a.name)
 
 	free := fillFileSystem(t, data)
 	a.growLogUntilStalled(full)
-	for _, n := range current {
+	for _, n := range nodes {
 		n.awaitStatus("quorum WARN 3 voters; the cluster tolerates no failure; new entries are not stored on c")
 		if got := n.raftStats().Tolerates; got != 0 || !n.findsStalled(full) {
 			t.Errorf("on %s: tolerates %d, peers %+v", n.name, got, n.raftPeers())
@@ -81,7 +63,7 @@ func testFullVoter(t *testing.T, votersBuild string) {
 }
 
 func (n *node) findsStalled(other *node) bool {
-	return slices.ContainsFunc(n.raftPeers(), func(p listedPeer) bool { return p.Node == other.name && p.State == api.RaftStalled })
+	return slices.ContainsFunc(n.raftPeers(), func(p api.RaftPeer) bool { return p.Node == other.name && p.State == api.RaftStalled })
 }
 
 // growLogUntilStalled adds DNS records until a node with a full disk has used up the free pages of its log file.

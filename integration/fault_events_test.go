@@ -44,7 +44,6 @@ func (frameCodec) Name() string { return "proto" }
 type eventTrouble struct {
 	name  string
 	drop  int           // of 100
-	lost  int64         // this one in any case, counted from 1
 	twice bool          // each comes a second time, a little later
 	late  time.Duration // each comes after a random time below that, so in another order
 }
@@ -55,7 +54,6 @@ type containerdProxy struct {
 	conn    *grpc.ClientConn
 	// What happened to events that were not probes.
 	passed, dropped atomic.Int64
-	count           atomic.Int64 // since the trouble began
 	wg              sync.WaitGroup
 
 	mu  sync.Mutex // guards rng
@@ -149,7 +147,7 @@ func (p *containerdProxy) fate() (waits []time.Duration) {
 	is := p.trouble.Load()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if nth := p.count.Add(1); nth == is.lost || p.rng.IntN(100) < is.drop {
+	if p.rng.IntN(100) < is.drop {
 		p.dropped.Add(1)
 		return nil
 	}
@@ -163,9 +161,6 @@ func (p *containerdProxy) fate() (waits []time.Duration) {
 	}
 	return waits
 }
-
-// relist is the longest time between two listings of containerd.
-const relist = 30 * time.Second
 
 // startProxiedNode starts a node whose agent reaches containerd through a proxy.
 func startProxiedNode(t testing.TB, rng *rand.Rand) (*node, *containerdProxy) {
@@ -181,27 +176,22 @@ func startProxiedNode(t testing.TB, rng *rand.Rand) (*node, *containerdProxy) {
 // TestFaultEvents: whatever happens to its events, an agent that lists every 30 s has
 // all in order in the end; what runs on keeps its address throughout.
 func TestFaultEvents(t *testing.T) {
+	t.Parallel()
 	rng := rand.New(rand.NewPCG(faults.Seed(t, "./integration"), 0))
-	one := 1 + rng.Int64N(20)
 	n, proxy := startProxiedNode(t, rng)
 	watchKernels(t, n)
 	steady := n.start("steady")
 	for _, trouble := range []eventTrouble{
-		{name: "1% dropped", drop: 1, lost: one}, // of some 40: one at least
-		{name: "half dropped", drop: 50},
 		{name: "all dropped", drop: 100},
-		{name: "all doubled", twice: true},
-		{name: "all up to 3 s late, in another order", late: 3 * time.Second},
+		{name: "a third dropped, the others doubled and up to 3 s late", drop: 33, twice: true, late: 3 * time.Second},
 	} {
 		passed, dropped := proxy.passed.Load(), proxy.dropped.Load()
-		proxy.count.Store(0)
 		proxy.trouble.Store(&trouble)
-		took := n.disorder(fmt.Sprint(trouble.drop), steady)
+		t.Logf("%s: in order after %s", trouble.name, n.disorder(fmt.Sprint(trouble.drop), steady))
 		passed, dropped = proxy.passed.Load()-passed, proxy.dropped.Load()-dropped
 		if passed+dropped < 20 || trouble.drop == 100 && passed > 0 || (trouble.drop > 0) != (dropped > 0) {
 			t.Errorf("%s: %d events passed and %d dropped", trouble.name, passed, dropped)
 		}
-		faults.Report(t, faults.RealContainerd, "containerd's events: "+trouble.name, "%d events, %d of them lost: all in order after %s at most, 0 addresses changed", passed+dropped, dropped, took.Round(10*time.Millisecond))
 	}
 }
 

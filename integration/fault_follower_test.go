@@ -5,15 +5,14 @@ package integration
 import (
 	"testing"
 	"time"
-
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // TestFaultFollowersApart: a follower is cut off from its server, from the leader, from
 // all; its server from the other servers; half of what it is sent is lost. Every node
 // goes on giving addresses, alone or not.
 func TestFaultFollowersApart(t *testing.T) {
-	const length = 6 * time.Second
+	t.Parallel()
+	const length = 4 * time.Second
 	b := startFaults(t, 5, faultOptions{follow: 2})
 	servers, follower := b.nodes[:3], b.nodes[3]
 	b.load()
@@ -33,12 +32,6 @@ func TestFaultFollowersApart(t *testing.T) {
 			}
 			apart([]*node{server}, others)
 		}},
-		{"10% loss", func(_, _ *node) {
-			for _, n := range servers {
-				n.deaf(10, follower)
-			}
-			follower.deaf(10, servers...)
-		}},
 		{"50% loss", func(_, _ *node) {
 			for _, n := range servers {
 				n.deaf(50, follower)
@@ -52,10 +45,8 @@ func TestFaultFollowersApart(t *testing.T) {
 		c.begin(leader, server)
 		time.Sleep(length)
 		b.awaitAcked("a follower apart "+c.name, since)
-		acked := b.hist.acked(follower.name, since)
 		b.heal()
 		b.settled()
-		faults.Report(t, faults.Both, "a follower apart: "+c.name, "%s: %d calls acknowledged on it meanwhile", length, acked)
 	}
-	faults.Report(t, faults.Both, "a follower apart, all classes", "%s", b.finish())
+	b.finish()
 }

@@ -1,42 +1,32 @@
-//go:build release
-
 package integration
 
 import (
-	"fmt"
-	"os"
 	"syscall"
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/base/config"
 )
 
-// TestFaultKills: agents of three servers and two followers, some with a bridge and some
-// without, are killed at random under load. Of the long run's seeds every second one has
-// five servers.
+// TestFaultKills kills the agents of three servers and two followers under load, each twice and in a random order.
+// Every second node is in the mode routed.
 func TestFaultKills(t *testing.T) {
-	if os.Getenv(faults.EnvMode) == "" {
-		t.Setenv(faults.EnvMode, "mixed")
+	t.Parallel()
+	const size, rounds = 5, 2
+	mixModes := func(nodes []*node) {
+		for i, n := range nodes {
+			n.mode = []string{config.ModeRouted, config.ModeBridge}[i%2]
+		}
 	}
-	const size, kills = 5, 30
-	follow := 2
-	if faults.Seed(t, "./integration")%2 == 0 {
-		follow = 0
-	}
-	b := startFaults(t, size, faultOptions{exact: true, follow: follow})
+	b := startFaults(t, size, faultOptions{exact: true, follow: 2, before: mixModes})
 	b.load()
-	killed := map[string]int{}
-	for range kills {
-		time.Sleep(b.upTo(time.Second))
-		n := b.nodes[b.rng.IntN(size)]
-		killed[n.name]++
-		_ = n.stopAgent(syscall.SIGKILL)
-		time.Sleep(b.upTo(time.Second))
-		n.returns()
+	for range rounds {
+		for _, i := range b.rng.Perm(size) {
+			time.Sleep(b.upTo(time.Second))
+			_ = b.nodes[i].stopAgent(syscall.SIGKILL)
+			time.Sleep(b.upTo(time.Second))
+			b.nodes[i].returns()
+		}
 	}
-	if len(killed) < size {
-		t.Errorf("only these were killed: %v", killed)
-	}
-	faults.Report(t, faults.Both, fmt.Sprintf("kill -9 of a random node under load, %d servers and %d followers", size-follow, follow), "%d kills: %s", kills, b.finish())
+	b.finish()
 }

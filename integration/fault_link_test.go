@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // deaf has n lose what comes from the others' node-to-node ports, that many of 100
@@ -185,5 +187,27 @@ func (s *slowLinks) carry(to, from net.Conn) {
 	wg.Wait()
 	if c, ok := to.(interface{ CloseWrite() error }); ok {
 		_ = c.CloseWrite()
+	}
+}
+
+// slowDown lets what the nodes say to each other take 75 ms, ± 50 ms, each way. Linearizable reads must succeed meanwhile.
+func (b *faultCluster) slowDown(links *slowLinks) {
+	const length = 3 * time.Second
+	since, fastest := b.hist.now(), wait.Timeout
+	links.set(75*time.Millisecond, 50*time.Millisecond)
+	for end := time.Now().Add(length); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		n := b.choose("a node")[0]
+		began := time.Now()
+		if _, err := b.api[n].Linearizable().Subnets(b.t.Context()); err != nil {
+			b.t.Errorf("a linearizable read on %s: %v", n.name, err)
+		}
+		fastest = min(fastest, time.Since(began))
+	}
+	b.awaitAcked("over slow links", since)
+	links.set(0, 0)
+	b.settled()
+	// A linearizable read needs a round trip, and each direction takes at least 25 ms.
+	if fastest < 50*time.Millisecond {
+		b.t.Errorf("the fastest read took %s, so the links are not slow", fastest)
 	}
 }

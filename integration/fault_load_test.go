@@ -23,7 +23,7 @@ const (
 func mustAddr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
 // load has clients attach and detach on random nodes until the test ends it.
-func (b *faultBed) load() {
+func (b *faultCluster) load() {
 	ctx, cancel := context.WithCancel(b.t.Context())
 	var wg sync.WaitGroup
 	for i := range faultClients {
@@ -38,7 +38,7 @@ func (b *faultBed) load() {
 
 // client is one client: an owner is new for each address, but a call without an
 // answer is repeated or taken back under the same name.
-func (b *faultBed) client(ctx context.Context, id int, rng *rand.Rand) {
+func (b *faultCluster) client(ctx context.Context, id int, rng *rand.Rand) {
 	var held []*holding
 	defer func() {
 		for _, h := range held {
@@ -87,7 +87,7 @@ func (h *holding) attachment() api.Attachment {
 }
 
 // add asks for the holding's address and notes the call in the history.
-func (b *faultBed) add(client int, h *holding) error {
+func (b *faultCluster) add(client int, h *holding) error {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	o := operation{client: client, node: h.on.name, owner: h.owner, kind: opAdd, call: b.hist.now()}
@@ -102,7 +102,7 @@ func (b *faultBed) add(client int, h *holding) error {
 }
 
 // del gives the holding back and notes the call.
-func (b *faultBed) del(client int, h *holding) error {
+func (b *faultCluster) del(client int, h *holding) error {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	o := operation{client: client, node: h.on.name, owner: h.owner, kind: opDel, call: b.hist.now()}
@@ -116,7 +116,7 @@ func (b *faultBed) del(client int, h *holding) error {
 	return err
 }
 
-func (b *faultBed) free(n *node, pod *testx.NetNS) {
+func (b *faultCluster) free(n *node, pod *testx.NetNS) {
 	if pod != nil {
 		b.pods[n] <- pod
 	}

@@ -1,48 +1,47 @@
-//go:build release
-
 package integration
 
 import (
+	"cmp"
 	"testing"
 	"time"
-
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // partition is a class of trouble between nodes. begin makes it and returns; it ends
 // when all hear all again.
 type partition struct {
 	name  string
-	begin func(b *faultBed, leader *node, others []*node)
+	begin func(b *faultCluster, leader *node, others []*node)
 	again time.Duration // begin is called again after so long; 0: once
 }
 
 var partitions = []partition{
-	{name: "leader alone", begin: func(_ *faultBed, leader *node, others []*node) {
+	{name: "leader alone", begin: func(_ *faultCluster, leader *node, others []*node) {
 		apart([]*node{leader}, others)
 	}},
-	{name: "majority and minority", begin: func(_ *faultBed, leader *node, others []*node) {
+	{name: "majority and minority", begin: func(_ *faultCluster, leader *node, others []*node) {
 		apart([]*node{leader, others[0]}, others[1:])
 	}},
-	{name: "ring: each hears a majority, no two the same", begin: func(b *faultBed, _ *node, _ []*node) {
+	{name: "ring: each hears a majority, no two the same", begin: func(b *faultCluster, _ *node, _ []*node) {
 		for i, n := range b.nodes {
 			n.deaf(100, b.nodes[(i+2)%5], b.nodes[(i+3)%5])
 		}
 	}},
-	{name: "one way: the leader is not heard", begin: func(_ *faultBed, leader *node, others []*node) {
+	{name: "one way: the leader is not heard", begin: func(_ *faultCluster, leader *node, others []*node) {
 		for _, o := range others {
 			o.deaf(100, leader)
 		}
 	}},
-	{name: "one way: the leader hears nobody", begin: func(_ *faultBed, leader *node, others []*node) {
+	{name: "one way: the leader hears nobody", begin: func(_ *faultCluster, leader *node, others []*node) {
 		leader.deaf(100, others...)
 	}},
-	{name: "flapping each second", again: time.Second, begin: func(b *faultBed, leader *node, others []*node) {
-		if b.heal(); b.rng.IntN(2) == 0 {
+	{name: "flapping each second", again: time.Second, begin: func(b *faultCluster, leader *node, others []*node) {
+		b.heal()
+		b.flapping = !b.flapping
+		if b.flapping {
 			apart([]*node{leader}, others)
 		}
 	}},
-	{name: "50% loss", begin: func(b *faultBed, _ *node, _ []*node) {
+	{name: "50% loss", begin: func(b *faultCluster, _ *node, _ []*node) {
 		for i, n := range b.nodes {
 			n.deaf(50, append(append([]*node{}, b.nodes[:i]...), b.nodes[i+1:]...)...)
 		}
@@ -59,7 +58,7 @@ func apart(side, other []*node) {
 	}
 }
 
-func (b *faultBed) heal() {
+func (b *faultCluster) heal() {
 	for _, n := range b.nodes {
 		n.hears()
 	}
@@ -68,35 +67,20 @@ func (b *faultBed) heal() {
 // TestFaultPartitions: five voters, each class of partition, under load. Every
 // node goes on giving addresses, alone or not.
 func TestFaultPartitions(t *testing.T) {
-	const length = 5 * time.Second
-	rounds := 1
-	if faults.Long() {
-		rounds = 2
-	}
+	t.Parallel()
+	const length = 2500 * time.Millisecond // An election starts after one second at most.
 	b := startFaults(t, 5, faultOptions{})
 	b.load()
-	acked := map[string]int{}
-	for range rounds {
-		for _, p := range partitions {
-			leader, others := leaderIn(t, b.nodes, b.nodes[0])
-			since := b.hist.now()
-			for began := time.Now(); time.Since(began) < length; {
-				p.begin(b, leader, others)
-				if p.again == 0 {
-					time.Sleep(length)
-				} else {
-					time.Sleep(p.again)
-				}
-			}
-			b.awaitAcked(p.name, since)
-			acked[p.name] += b.hist.acked("", since)
-			b.heal()
-			b.settled()
-		}
-	}
-	v := b.finish()
 	for _, p := range partitions {
-		faults.Report(t, faults.Both, "partition: "+p.name, "%d × %s: %d calls acknowledged meanwhile", rounds, length, acked[p.name])
+		t.Log(p.name)
+		leader, others := leaderIn(t, b.nodes, b.nodes[0])
+		since := b.hist.now()
+		for began := time.Now(); time.Since(began) < length; time.Sleep(cmp.Or(p.again, length)) {
+			p.begin(b, leader, others)
+		}
+		b.awaitAcked(p.name, since)
+		b.heal()
+		b.settled()
 	}
-	faults.Report(t, faults.Both, "partitions, all classes", "%s", v)
+	b.finish()
 }

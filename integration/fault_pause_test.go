@@ -1,41 +1,48 @@
-//go:build release
-
 package integration
 
 import (
-	"math"
 	"syscall"
 	"testing"
 	"time"
-
-	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestFaultPauses: agents are stopped for half a second to ten seconds under load,
-// every second time the one that leads, which does not know that it was replaced
-// meanwhile. Reads that ask for everything committed have it, also those that were
-// under way in the agent that was stopped.
-func TestFaultPauses(t *testing.T) {
-	const pauses = 10
-	b := startFaults(t, 3, faultOptions{})
-	b.load()
-	reg := b.registers()
-	var total time.Duration
-	for i := range pauses {
-		n := b.nodes[b.rng.IntN(len(b.nodes))]
-		if i%2 == 0 {
-			n, _ = leaderIn(t, b.nodes, b.nodes[b.rng.IntN(len(b.nodes))])
+// TestFaultTiming disturbs the timing of three voters under load: their links are slow, their agents pause, and their
+// clocks jump.
+func TestFaultTiming(t *testing.T) {
+	t.Parallel()
+	program := buildShifted(t)
+	var links *slowLinks
+	setClock := map[*node]func(time.Duration){}
+	b := startFaults(t, 3, faultOptions{before: func(nodes []*node) {
+		links = newSlowLinks(t, nodes)
+		for _, n := range nodes {
+			setClock[n] = n.clock(program)
 		}
-		// Evenly over the orders of magnitude from 0.5 to 10 s.
-		length := time.Duration(0.5 * math.Pow(20, b.rng.Float64()) * float64(time.Second))
-		total += length
-		n.pause(length)
+	}})
+	b.load()
+	t.Log("slow links")
+	b.slowDown(links)
+	t.Log("pauses")
+	b.pauseAgents()
+	t.Log("clock jumps")
+	b.jumpClocks(setClock)
+	b.finish()
+}
+
+// pauseAgents stops agents for up to ten seconds. A paused leader does not know that it was replaced. Linearizable
+// reads must be current or fail, also those that were under way in the paused agent.
+func (b *faultCluster) pauseAgents() {
+	reg := b.registers()
+	for _, p := range []struct {
+		who    string
+		length time.Duration
+	}{{"the leader", 500 * time.Millisecond}, {"a node", 2 * time.Second}, {"the leader", 10 * time.Second}} {
+		reg.awaitWrites()
+		b.choose(p.who)[0].pause(p.length)
 		b.settled()
-		time.Sleep(b.upTo(500 * time.Millisecond))
 	}
-	reads, writes := reg.judge()
-	faults.Report(t, faults.Both, "SIGSTOP of an agent for 0.5–10 s, 3 nodes", "%d pauses, %s in all: 0 of %d linearizable reads stale, %d writes; %s",
-		pauses, total.Round(100*time.Millisecond), reads, writes, b.finish())
+	reg.awaitWrites()
+	reg.judge()
 }
 
 // pause stops the agent for so long.

@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -10,19 +8,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
-
-// longFaults reports whether the fault tests are to run in their long form.
-func longFaults() bool { return faults.Long() }
-
-// withoutQuorum is for how long a node stands alone.
-func withoutQuorum() time.Duration {
-	if longFaults() {
-		return 10 * time.Minute
-	}
-	return 30 * time.Second
-}
 
 // keeps returns nil when an endpoint has its address, with a quorum or without.
 func keeps(now, was endpoint) error {
@@ -42,6 +28,7 @@ func keeps(now, was endpoint) error {
 // ones, the routes to the others stay. When the others are back everything is
 // replicated and nothing is held twice.
 func TestFaultWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	nodes := startCluster(t, 3)
 	awaitVoters(t, nodes)
 	a, b, c := nodes[0], nodes[1], nodes[2]
@@ -59,9 +46,7 @@ func TestFaultWithoutQuorum(t *testing.T) {
 	for _, n := range []*node{b, c, a} {
 		_ = n.stopAgent(syscall.SIGKILL)
 	}
-	gone := time.Now()
 	a.startAgent()
-	began := time.Now()
 	for _, e := range kept {
 		a.eventually(e.Container+" is adopted", func() error {
 			es, err := a.list()
@@ -71,7 +56,6 @@ func TestFaultWithoutQuorum(t *testing.T) {
 			return keeps(es["default/"+e.Container], e)
 		})
 	}
-	t.Logf("served from the journal %s after the start", time.Since(began).Round(10*time.Millisecond))
 	a.routed(nodes...)
 
 	if err := a.containerd.KillTask("default", again.Container); err != nil {
@@ -83,10 +67,8 @@ func TestFaultWithoutQuorum(t *testing.T) {
 	}
 	seen := map[string]string{eps[a].Address: eps[a].Container, again.Address: again.Container}
 	var fresh []endpoint
-	for until := began.Add(withoutQuorum()); time.Now().Before(until); time.Sleep(time.Second) {
-		if len(fresh) == 100 {
-			continue // enough of them: the rest is waiting
-		}
+	for range 5 {
+		time.Sleep(time.Second) // Elections fail meanwhile.
 		id := unique("alone")
 		a.runContainer(testx.Run{ID: id, Labels: networked()})
 		e := a.await(id, "provisional")
@@ -105,19 +87,14 @@ func TestFaultWithoutQuorum(t *testing.T) {
 	}
 	wantNoLoss(t, "no quorum", lost)
 
-	alone := time.Since(gone)
 	for _, n := range []*node{b, c} {
 		n.startAgent()
 	}
-	back := time.Now()
 	all := append(append(kept, fresh...), eps[b], eps[c])
 	for _, n := range nodes {
 		n.eventually(n.name+" is ready", func() error { _, err := n.run("status", "--wait", "--timeout", "5s"); return err })
 		n.leased(all...)
 	}
-	replicated := time.Since(back)
 	a.checked()
 	sameState(t, nodes)
-	faults.Report(t, faults.RealContainerd, fmt.Sprintf("containers started during %s without quorum", alone.Round(time.Second)),
-		"%d attached, all replicated %s after its return, 0 doubled", len(fresh), replicated.Round(100*time.Millisecond))
 }

@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -60,6 +58,7 @@ func (n *node) rebooted(t *testing.T) {
 // the kernel had is believed; the address of a container that was not started again is
 // shown and never taken.
 func TestFaultReboot(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, nodeOptions{})
 	restarted, idle := n.start(unique("restarted")), n.start(unique("idle"))
 	pod := testx.NewNetNS(t)

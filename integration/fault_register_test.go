@@ -97,7 +97,7 @@ func TestFaultRegisterChecker(t *testing.T) {
 
 // register has clients write on some nodes and read on others.
 type register struct {
-	b    *faultBed
+	b    *faultCluster
 	mu   sync.Mutex // guards all
 	all  []access
 	stop func()
@@ -111,7 +111,7 @@ const (
 	writesPerBlock  = 20
 )
 
-func (b *faultBed) registers() *register {
+func (b *faultCluster) registers() *register {
 	r := &register{b: b}
 	ctx, cancel := context.WithCancel(b.t.Context())
 	var wg sync.WaitGroup
@@ -186,8 +186,32 @@ func (r *register) note(a access) {
 	r.all = append(r.all, a)
 }
 
-// judge ends the clients, fails the test for stale reads and says how many were fresh.
-func (r *register) judge() (reads, written int) {
+// awaitWrites waits until the writers have gone on for a block's worth of writes.
+func (r *register) awaitWrites() {
+	r.b.t.Helper()
+	want := r.written() + writesPerBlock
+	r.b.nodes[0].eventually("more writes are acknowledged", func() error {
+		if got := r.written(); got < want {
+			return fmt.Errorf("%d of %d", got, want)
+		}
+		return nil
+	})
+}
+
+// written counts the acknowledged writes.
+func (r *register) written() (count int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, a := range r.all {
+		if a.write && a.acked {
+			count++
+		}
+	}
+	return count
+}
+
+// judge ends the clients, and fails the test for stale reads.
+func (r *register) judge() {
 	r.b.t.Helper()
 	r.stop()
 	r.mu.Lock()
@@ -199,15 +223,11 @@ func (r *register) judge() (reads, written int) {
 	}
 	seen := map[string]bool{}
 	for _, a := range all {
-		if a.write && a.acked {
-			written++
-		}
 		if !a.write && a.acked {
 			seen[a.value] = true
 		}
 	}
-	if reads < 100 || written < 50 || len(seen) < 5 {
+	if written := r.written(); reads < 100 || written < 50 || len(seen) < 5 {
 		r.b.t.Errorf("%d reads with %d values and %d writes prove nothing", reads, len(seen), written)
 	}
-	return reads, written
 }

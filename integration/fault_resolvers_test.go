@@ -63,6 +63,7 @@ func officeResolver(t *testing.T, ns *testx.NetNS, at string, nas net.IP) {
 // TestFaultResolvers: glibc, musl and Go resolve without pause while agents, containerd and the
 // leader restart, and while there is no majority. Every answer is right.
 func TestFaultResolvers(t *testing.T) {
+	t.Parallel()
 	dir := buildLookups(t)
 	lan := testx.NewLAN(t, 3)
 	options := nodeOptions{images: []testx.Image{debian(t)}}

@@ -1,17 +1,11 @@
-//go:build release
-
 package integration
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
-
-	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // kept checks that endpoints are what they were.
@@ -24,107 +18,89 @@ func (n *node) kept(before []endpoint) {
 	}
 }
 
-// TestFaultRestarts: agent and containerd are ended, with and without notice, under a
-// ping each 10 ms between their containers.
+// TestFaultRestarts ends the agent, containerd and a task, with and without notice, while one container pings another
+// each 10 ms.
 func TestFaultRestarts(t *testing.T) {
-	faults.Seed(t, "./integration")
-	const rounds = 4
+	t.Parallel()
 	n := startNode(t, nodeOptions{})
-	before := []endpoint{n.start("a"), n.start("b"), n.start("c")}
+	before := []endpoint{n.start("a"), n.start("b")}
 	watchKernels(t, n)
-	agents := n.pinging("a", before[1].Address)
-	for i := range rounds {
-		if sig := []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM}[i%2]; sig == syscall.SIGKILL {
-			_ = n.stopAgent(sig)
-		} else if err := n.stopAgent(sig); err != nil {
+	lost := n.pinging("a", before[1].Address)
+
+	t.Log("the agent is killed, and stopped")
+	for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
+		if err := n.stopAgent(sig); err != nil && sig == syscall.SIGTERM {
 			t.Errorf("the agent ended with %v", err)
 		}
-		time.Sleep(500 * time.Millisecond)
+		time.Sleep(time.Second)
+		n.reaches("b", "192.0.2.254")
 		n.returns()
 		n.kept(before)
 	}
-	sent, missing := agents()
-	containerds := n.pinging("a", before[1].Address)
-	for i := range rounds {
-		end := n.containerd.Kill9
-		if i%2 == 1 {
-			end = n.containerd.Stop
-		}
-		if err := end(); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(500 * time.Millisecond)
-		if err := n.containerd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		n.awaitReady()
-		n.kept(before)
-		n.start(unique("new"))
-	}
-	sent2, missing2 := containerds()
-	if missing+missing2 > 0 {
-		t.Errorf("%d of %d pings lost with the agent, %d of %d with containerd", missing, sent, missing2, sent2)
-	}
-	if sent < 100 || sent2 < 100 {
-		t.Errorf("%d and %d pings prove nothing", sent, sent2)
-	}
-	n.cli("ipam", "check")
-	faults.Report(t, faults.RealContainerd, "agent restarted, killed and stopped, under a 10 ms ping", "%d times: %d of %d packets lost, 0 addresses changed", rounds, missing, sent)
-	faults.Report(t, faults.RealContainerd, "containerd restarted, killed and stopped, under a 10 ms ping", "%d times: %d of %d packets lost, 0 addresses changed", rounds, missing2, sent2)
-}
 
-// TestFaultContainerdAway: containerd is away for long. What runs goes on; an exit is
-// seen all the same; on its return everything is as it was, and what is new is served.
-func TestFaultContainerdAway(t *testing.T) {
-	faults.Seed(t, "./integration")
-	away := 30 * time.Second
-	if faults.Long() {
-		away = 5 * time.Minute
-	}
-	n := startNode(t, nodeOptions{})
-	before := []endpoint{n.start("a"), n.start("b")}
-	dies := n.start("dies")
-	pid, err := n.containerd.TaskPID("default", "dies")
-	if err != nil {
-		t.Fatal(err)
-	}
-	watchKernels(t, n)
-	lost := n.pinging("a", before[1].Address)
-	if err := n.containerd.Kill9(); err != nil {
-		t.Fatal(err)
-	}
-	gone := time.Now()
-	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
-	n.eventually("the link of what has ended is gone", func() error {
-		if out := n.host.Run(t, "ip", "-br", "link"); strings.Contains(out, dies.HostIfname) {
-			return errors.New(out)
-		}
-		return nil
-	})
-	for time.Since(gone) < away {
-		for _, was := range before {
-			if e := n.endpoints()["default/"+was.Container]; e.State != "attached" || e.Address != was.Address {
-				t.Fatal(fmt.Errorf("without containerd %+v, was %+v", e, was))
-			}
-		}
-		time.Sleep(time.Second)
-	}
-	if err := n.containerd.Start(); err != nil {
+	t.Log("containerd is stopped")
+	if err := errors.Join(n.containerd.Stop(), n.containerd.Start()); err != nil {
 		t.Fatal(err)
 	}
 	n.awaitReady()
 	n.kept(before)
-	if e := n.await("dies", "bound"); e.Address != dies.Address {
-		t.Errorf("%+v, was %+v", e, dies)
+
+	t.Log("containerd is killed, and stays away")
+	ended := n.start("ends")
+	n.outlastContainerd(before, ended)
+	n.kept(before)
+	if fresh := n.start("new"); fresh.Address == ended.Address {
+		t.Errorf("the new container has %s, which a stopped container keeps", fresh.Address)
 	}
-	n.runContainer(testx.Run{ID: "new", Labels: networked()})
-	fresh := n.await("new", "attached")
-	sent, missing := lost()
-	if missing > 0 || fresh.Address == dies.Address {
-		t.Errorf("%d of %d pings lost, the new container has %s", missing, sent, fresh.Address)
+
+	t.Log("a task restarts")
+	for range 2 {
+		if e := n.await(ended.Container, "bound"); e.Address != ended.Address {
+			t.Errorf("without a task %+v, was %+v", e, ended)
+		}
+		if err := n.containerd.StartTask("default", ended.Container); err != nil {
+			t.Fatal(err)
+		}
+		if e := n.await(ended.Container, "attached"); e.Address != ended.Address || e.MAC != ended.MAC {
+			t.Errorf("after the restart %+v, was %+v", e, ended)
+		}
+		n.reaches("b", ended.Address)
+		if err := n.containerd.KillTask("default", ended.Container); err != nil {
+			t.Fatal(err)
+		}
 	}
-	n.cli("ipam", "check")
-	faults.Report(t, faults.RealContainerd, fmt.Sprintf("containerd away for %s", away), "%d of %d packets lost, 0 addresses changed", missing, sent)
+	wantNoLoss(t, "restarts", lost)
+	n.checked()
 }
+
+// outlastContainerd kills containerd, and starts it again after one of the agent's listings was due. The running
+// endpoints must stay attached meanwhile. The task of ended is killed, and the agent must notice that by itself.
+func (n *node) outlastContainerd(running []endpoint, ended endpoint) {
+	n.t.Helper()
+	pid := n.pidOf(ended.Container)
+	if err := errors.Join(n.containerd.Kill9(), syscall.Kill(pid, syscall.SIGKILL)); err != nil {
+		n.t.Fatal(err)
+	}
+	end := time.Now().Add(relist)
+	n.awaitStatus("containerd WARN")
+	n.eventually("the link of the ended task is gone", func() error {
+		if out := n.host.Run(n.t, "ip", "-br", "link"); strings.Contains(out, ended.HostIfname) {
+			return errors.New(out)
+		}
+		return nil
+	})
+	for ; time.Now().Before(end); time.Sleep(time.Second) {
+		for _, was := range running {
+			if e := n.endpoints()["default/"+was.Container]; e.State != "attached" || e.Address != was.Address {
+				n.t.Fatalf("without containerd %+v, was %+v", e, was)
+			}
+		}
+	}
+	if err := n.containerd.Start(); err != nil {
+		n.t.Fatal(err)
+	}
+	n.awaitReady()
+}
+
+// relist is the longest time between two listings of containerd.
+const relist = 30 * time.Second

@@ -129,18 +129,6 @@ func wantReachable(t testing.TB, pods []pod) {
 	})
 }
 
-// TestFaultBackupRestore (namespaces and CNI calls): a backup, then 500 leases and a
-// node more, then the restore. Nothing is held twice, everybody is reached, all holders
-// have claimed what they run and every node's replica says so; what is
-// attached afterwards gets none of their addresses. Long: twenty times.
-func TestFaultBackupRestore(t *testing.T) {
-	rounds := 1
-	if longFaults() {
-		rounds = 20
-	}
-	backupAndRestore(t, rounds)
-}
-
 // backupAndRestore returns the longest time from a restore until all leases were claimed again.
 func backupAndRestore(t testing.TB, rounds int) (slowest time.Duration) {
 	t.Helper()

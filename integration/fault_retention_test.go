@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -199,16 +197,31 @@ func (h *dockerHome) restartDatabasesInEveryWay() {
 	h.databases("start")
 	h.databasesAnswer()
 
+	h.reboot()
+}
+
+// reboot cuts the power of nas, and expects the databases at their addresses afterwards.
+func (h *dockerHome) reboot() {
 	h.t.Log("a power failure")
 	h.nas.powerOff()
 	h.nas.powerOnWithDocker(false)
 	h.databasesAnswer()
 }
 
-// TestFaultDockerPastContactLimit cuts a home from its server.
-func TestFaultDockerPastContactLimit(t *testing.T) {
+// TestFaultDockerKeepsAddresses restarts Docker containers by a reboot, while their home is cut from its server, and
+// while their node's disk is full.
+func TestFaultDockerKeepsAddresses(t *testing.T) {
 	t.Parallel()
 	h := startDockerHome(t)
+	h.reboot()
+	h.outlastContactLimit()
+	h.outlastFullDisk()
+}
+
+// outlastContactLimit cuts the home from its server. All databases run afterwards.
+func (h *dockerHome) outlastContactLimit() {
+	t := h.t
+	t.Log("the home is cut from its server")
 	h.site.router.Run(t, "nft", "table ip outage { chain cut { type filter hook forward priority 0; oifname wan drop; iifname wan drop; }; }")
 	h.nas.awaitStatus("no contact with a leader for")
 	h.restartDatabasesInEveryWay()
@@ -231,14 +244,13 @@ func TestFaultDockerPastContactLimit(t *testing.T) {
 	h.server.findsExactly("--all-nodes")
 }
 
-// TestFaultDockerFullDisk fills the disk of the agent's data directory. The journal's last block still has room.
-func TestFaultDockerFullDisk(t *testing.T) {
-	t.Parallel()
-	h := startDockerHome(t)
+// outlastFullDisk fills the disk of the agent's data directory. The journal's last block still has room.
+func (h *dockerHome) outlastFullDisk() {
+	h.t.Log("the disk is full")
 	h.nas.spoilDisk(false)
 	h.restartDatabasesInEveryWay()
 
-	t.Log("the disk has room again")
+	h.t.Log("the disk has room again")
 	h.nas.docker("rm", "-f", "db-connected")
 	h.nas.docker("stop", "db-managed")
 	h.nas.healDisk()
@@ -312,4 +324,22 @@ func TestFaultDockerRemovedMeanwhile(t *testing.T) {
 	nas.docker("restart", "db", "paused")
 	nas.awaitRefusal("db", "removed")
 	nas.awaitRefusal("paused", "removed")
+}
+
+// interfaces returns the number of a container's interfaces, without the loopback.
+func (b *node) interfaces(name string) int {
+	return len(strings.Split(b.docker("exec", name, "ip", "-4", "-o", "addr"), "\n")) - 1
+}
+
+// answered returns the hosts that answer a ping from a container. It needs no agent.
+func (b *node) answered(container string, hosts ...string) []string {
+	script := "for host; do timeout 1 ping -c1 $host >/dev/null 2>&1 && echo $host & done; wait"
+	return slices.Sorted(slices.Values(strings.Fields(b.docker(append([]string{"exec", container, "sh", "-c", script, "sh"}, hosts...)...))))
+}
+
+// serveByCtr starts a container of a node's containerd that answers on port 80 with its id.
+func serveByCtr(n *node, id string, labels map[string]string) {
+	n.t.Helper()
+	n.runContainer(testx.Run{ID: id, Image: testx.ProbeName, Labels: labels, Args: []string{"probe", "respond", id, "80"}})
+	n.await(id, "attached")
 }

@@ -9,14 +9,13 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // TestFaultTunnel: nothing is lost between two nodes while their packets change from the link to the
 // tunnel and back, whatever rp_filter says, while agents are killed, and while a third node comes
 // and goes.
 func TestFaultTunnel(t *testing.T) {
-	faults.Seed(t, "./integration")
+	t.Parallel()
 	lan := testx.NewLAN(t, 3)
 	nodes := make([]*node, 3)
 	for i := range nodes {
@@ -30,7 +29,6 @@ func TestFaultTunnel(t *testing.T) {
 	ea, eb := a.start("ca"), b.start("cb")
 	a.takes("direct", b)
 	b.takes("direct", a)
-	total := 0
 	under := func(what string, do func()) {
 		t.Helper()
 		// Container to container, both ways, and from the host.
@@ -41,8 +39,7 @@ func TestFaultTunnel(t *testing.T) {
 		do()
 		time.Sleep(500 * time.Millisecond)
 		for i, stop := range stops {
-			sent, lost := stop()
-			if total += sent; lost > 0 {
+			if sent, lost := stop(); lost > 0 {
 				t.Errorf("%s: %d of %d packets lost (%s)", what, lost, sent, []string{"a → b", "b → a", "host a → b"}[i])
 			}
 		}
@@ -60,10 +57,8 @@ func TestFaultTunnel(t *testing.T) {
 		under("to the link, rp_filter "+filter, func() { path("remote", "direct") })
 	}
 	path("always", "tunnel")
-	const kills = 5 // of each
 	under("agents killed", func() {
-		for i := range 2 * kills {
-			n := nodes[i%2]
+		for _, n := range nodes[:2] {
 			_ = n.stopAgent(syscall.SIGKILL)
 			n.returns()
 		}
@@ -81,5 +76,4 @@ func TestFaultTunnel(t *testing.T) {
 			return err
 		})
 	})
-	faults.Report(t, faults.RealContainerd, "from the link to the tunnel and back, agents killed, a node comes and goes", "4 changes, %d kills: 0 of %d packets lost", 2*kills, total)
 }

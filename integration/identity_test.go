@@ -96,28 +96,6 @@ func TestCloneBootsFirst(t *testing.T) {
 	server.awaitPacket("web", original.serve("db").Address)
 }
 
-// TestOnlyWorkerSeesClone: the only control node and its clone have one IP address, so they cannot reach each other. A
-// worker carries the original's proof to the clone.
-func TestOnlyWorkerSeesClone(t *testing.T) {
-	t.Parallel()
-	in := newLab(t)
-	site := in.newSite(10)
-	server, worker := in.newNode(nodeOptions{}).atSite(site, 11), in.newNode(nodeOptions{}).atSite(site, 12)
-	server.startAgent("--init")
-	server.awaitReady()
-	worker.startAgent()
-	worker.cli("cluster", "join", site.prefix+".11", "--token-file", writeConfig(t, server.token("--role", "node")))
-	worker.awaitReady()
-	worker.serve("app")
-
-	// Both copies lead for some seconds, so the worker may receive entries that the original lacks.
-	server.mayLog, worker.mayLog = "level=ERROR", "level=ERROR"
-	server.fenceClone(site, 11)
-	web := server.serve("web")
-	server.leased(web)
-	worker.awaitPacket("app", web.Address)
-}
-
 // TestReinstalledMachineStaysDead: a fresh installation at a member's address answers at the agent's port, but revives
 // none of the member's names. A stopped agent leaves them in DNS, also behind a firewall.
 func TestReinstalledMachineStaysDead(t *testing.T) {

@@ -126,7 +126,7 @@ var floodCSR = func() func(pki.Identity) []byte {
 // that passes it on.
 func TestWrongJoinsCostNothing(t *testing.T) {
 	t.Parallel()
-	nodes := bareCluster(t, 4, 2)
+	nodes := startClusterAndSpares(t, 4, 2)
 	for i := range 2 {
 		joinDuringFlood(t, nodes[:2+i], nodes[i], nodes[2+i], 100, 100)
 	}

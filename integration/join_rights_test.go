@@ -1,10 +1,7 @@
-//go:build release
-
 package integration
 
 import (
 	"encoding/json"
-	"net/netip"
 	"strings"
 	"syscall"
 	"testing"
@@ -13,22 +10,13 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// bareCluster makes count agents without containerd; the first members of them are one
-// cluster of servers, the others have none yet.
-func bareCluster(t testing.TB, count, members int) []*node {
+// startClusterAndSpares starts count agents. The first members of them form a cluster of servers.
+func startClusterAndSpares(t testing.TB, count, members int) []*node {
 	t.Helper()
-	nodes := bareNodes(t, count)
-	for i, n := range nodes {
-		n.name = string(rune('a' + i))
-	}
-	nodes[0].initBare()
-	for i, n := range nodes[1:] {
+	nodes := newNodes(t, count, nodeOptions{})
+	form(nodes[:members])
+	for _, n := range nodes[members:] {
 		n.startAgent()
-		if i+1 < members {
-			if out, err := n.tryJoin(nodes[0], nodes[0].token()); err != nil {
-				t.Fatalf("%v\n%s\n%s", err, out, n.tail())
-			}
-		}
 	}
 	if members > 2 { // of two one votes
 		awaitVoters(t, nodes[:members])
@@ -61,10 +49,10 @@ func (n *node) leavesNothing(what string, try func()) {
 
 // TestTokenTakesNoLivingMember: an unused token makes a machine a member, and can do
 // nothing to one that is alive: not by its name, not by its ids. One that names a member
-// puts a machine in its place.
+// puts a machine in its place. A revoked, expired or used token does nothing.
 func TestTokenTakesNoLivingMember(t *testing.T) {
 	t.Parallel()
-	nodes := bareCluster(t, 4, 3)
+	nodes := startClusterAndSpares(t, 4, 3)
 	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
 	refused := func(what, want string, try func() error) {
 		t.Helper()
@@ -75,6 +63,7 @@ func TestTokenTakesNoLivingMember(t *testing.T) {
 			}
 		})
 	}
+	expired, expiry, revoked := a.token("--ttl", "1s"), time.Now().Add(2*time.Second), a.revoked()
 	for role, why := range map[string]string{api.RoleNode: "is for role node", api.RoleServer: "does not have that member's key"} {
 		token := a.token("--role", role)
 		for _, at := range []*node{a, b} {
@@ -84,6 +73,15 @@ func TestTokenTakesNoLivingMember(t *testing.T) {
 			})
 			refused("a living server's ids at "+at.name+" with a token of role "+role, why, func() error {
 				_, err := c.pose(d, at, token)
+				return err
+			})
+		}
+	}
+	time.Sleep(time.Until(expiry))
+	for _, at := range []*node{a, b} {
+		for token, state := range map[string]string{revoked: "revoked", expired: "expired"} {
+			refused("a token that is "+state+" at "+at.name, state, func() error {
+				_, err := d.tryJoin(at, token)
 				return err
 			})
 		}
@@ -116,6 +114,9 @@ func TestTokenTakesNoLivingMember(t *testing.T) {
 	_ = c.stopAgent(syscall.SIGTERM)
 	c.wipe()
 	c.startAgent()
+	if out, err := c.tryJoin(leader, place, "--replace", "c"); err == nil || !strings.Contains(err.Error(), "used") {
+		t.Errorf("a used token: %v %s", err, out)
+	}
 	if out, err := c.tryJoin(leader, others[0].token("--replace", leader.name), "--replace", leader.name); err == nil || !strings.Contains(err.Error(), "join through another server") {
 		t.Errorf("at the node that is to be replaced: %v %s", err, out)
 	}
@@ -125,10 +126,11 @@ func TestTokenTakesNoLivingMember(t *testing.T) {
 	awaitVoters(t, append(others, c))
 }
 
-// TestLastVoterIsNotReplaced: not by anybody. A dead member is, with any token.
+// TestLastVoterIsNotReplaced: not by anybody. A dead member is, with any token. A token that names a worker node gives
+// no higher role.
 func TestLastVoterIsNotReplaced(t *testing.T) {
 	t.Parallel()
-	nodes := bareCluster(t, 3, 1)
+	nodes := startClusterAndSpares(t, 3, 1)
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	for _, flags := range [][]string{{"--role", "node"}, nil, {"--replace", "a"}} {
 		token := a.token(flags...)
@@ -143,25 +145,11 @@ func TestLastVoterIsNotReplaced(t *testing.T) {
 	}
 	subnet := a.subnetOf("b")
 	_ = b.stopAgent(syscall.SIGKILL)
+	got, err := b.pose(c, a, a.token("--replace", "b"))
+	if err != nil || got.Subnet.String() != subnet || got.Role != api.RoleNode {
+		t.Errorf("with a token that names the member: %+v, %v", got, err)
+	}
 	if out, err := c.tryJoin(a, a.token("--role", "node"), "--replace", "b"); err != nil || !strings.Contains(out, subnet) {
 		t.Errorf("a dead member's place: %v\n%s", err, out)
-	}
-}
-
-// TestMemberJoinsAgain: a member whose agent cannot show its old key, for it is an older
-// one, joins again with a token that names it, and keeps its subnet and its role.
-func TestMemberJoinsAgain(t *testing.T) {
-	t.Parallel()
-	nodes := bareCluster(t, 3, 1)
-	a, b, c := nodes[0], nodes[1], nodes[2]
-	if out, err := b.tryJoin(a, a.token("--role", "node")); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	if _, err := b.pose(c, a, a.token()); err == nil || !strings.Contains(err.Error(), "does not have that member's key") {
-		t.Errorf("without a proof: %v", err)
-	}
-	got, err := b.pose(c, a, a.token("--replace", "b"))
-	if err != nil || got.Subnet != netip.MustParsePrefix(a.subnetOf("b")) || got.Role != api.RoleNode {
-		t.Errorf("with a token that names it: %+v, %v", got, err)
 	}
 }

@@ -17,8 +17,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/base/failpoint"
-	"stellar.io/stellar/internal/base/failpoint/failctl"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/ipam"
 )
@@ -47,6 +45,7 @@ func (n *node) fill(what string, limit, workers int, add func(ctx context.Contex
 // TestAtLimits fills the tables of one node at the same time. Containers of the default network
 // and of the last one attach, are isolated and resolve names, also after a restart.
 func TestAtLimits(t *testing.T) {
+	t.Parallel()
 	n := newSiteNode(t, testx.NewSites(t, 1), 0, nodeOptions{})
 	form([]*node{n})
 	network := func(i int) string { return fmt.Sprint("n", i) }
@@ -108,34 +107,4 @@ func TestAtLimits(t *testing.T) {
 	n.cli("network", "create", "another")
 	n.in("another", "another")
 	t.Logf("replacing a network: %s", time.Since(begin))
-}
-
-// TestNetworkFailsAlone: while the isolation rules cannot be written, the agent starts and the
-// default network attaches. Afterwards the named network recovers without a command.
-func TestNetworkFailsAlone(t *testing.T) {
-	t.Parallel()
-	b := newCrashBed(t, testx.NewLAN(t, 1), 0)
-	n := b.node
-	form([]*node{n})
-	b.arm(failpoint.NetIsolation, failctl.Error, 0, 0)
-	n.cli("network", "create", "staging")
-	if err := n.stopAgent(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	n.startAgent()
-	n.cli("wait", "ready")
-	n.runContainer(testx.Run{ID: "x", Labels: map[string]string{"stellar.io/network": "staging"}})
-	n.await("x", "retrying")
-	plain := n.start("plain")
-	for _, args := range [][]string{{"status"}, {"check"}, {"endpoint", "ls", "-o", "wide"}} {
-		out, _ := n.run(args...) // the first two exit with an error
-		if !strings.Contains(out, "network staging has failed on this node") || !strings.Contains(out, "write the isolation rules") {
-			t.Errorf("%s does not name the cause:\n%s", args, out)
-		}
-		t.Log(out)
-	}
-	b.table.Disarm()
-	n.await("x", "attached")
-	n.cannot("x", plain.Address)
-	n.finds()
 }

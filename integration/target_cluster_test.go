@@ -49,7 +49,7 @@ func BenchmarkClientRemoved(b *testing.B) {
 
 // BenchmarkTargetWrongJoins: 1,000 wrong joins a second neither delay a right one nor take much memory.
 func BenchmarkTargetWrongJoins(b *testing.B) {
-	nodes := bareCluster(b, 4, 2)
+	nodes := startClusterAndSpares(b, 4, 2)
 	for i, at := range nodes[:2] {
 		before := at.memory("VmRSS")
 		// On a machine of its own the flood would take none of this one's processors.

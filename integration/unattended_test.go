@@ -41,6 +41,7 @@ func (m *node) notifications() (next func() string) {
 
 // TestRestartIsNoStop checks that systemd hears STOPPING=1 only from a process that exits.
 func TestRestartIsNoStop(t *testing.T) {
+	t.Parallel()
 	m := newJourney(t).newNode(nodeOptions{})
 	m.atPublic(1)
 	next := m.notifications()

@@ -25,7 +25,7 @@ import (
 // endpoints, what looks for faults, and the page.
 var underRestrictions = []string{
 	"TestAttach", "TestHold", "TestByHand", "TestCNICalls", "TestCNITool", "TestForwardPolicyDrop", "TestRepair", "TestAgentKilled",
-	"TestRuncWrapperStrict", "TestCleanup", "TestContainerdKilled", "TestSharedNamespace", "TestThreeNodes", "TestConnectivity",
+	"TestRuncWrapperStrict", "TestCleanup", "TestFaultRestarts", "TestSharedNamespace", "TestThreeNodes", "TestConnectivity",
 	"TestTrace", "TestBugreportHasNoSecrets", "TestFollowers", "TestPing", "TestWebPage",
 }
 

@@ -210,7 +210,12 @@ func TestFollowerGoesToAnotherServer(t *testing.T) {
 	t.Parallel()
 	for _, c := range serverLosses {
 		t.Run(c.name, func(t *testing.T) {
-			simulate(t, func(t *testing.T) { loseServer(newBed(t, nil), c.lose) })
+			simulate(t, func(t *testing.T) {
+				// The clock is simulated, so this is the promised bound and no speed.
+				if took := loseServer(newBed(t, nil), c.lose); took > 5*time.Second {
+					t.Errorf("the follower has found another server after %s", took)
+				}
+			})
 		})
 	}
 }

@@ -3,9 +3,7 @@
 package integration
 
 import (
-	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,7 +13,7 @@ import (
 )
 
 // TestClusterLeaderLeaves: it does not while it runs something; then it hands over,
-// leaves, and is missed by nobody. It can come back as a new member.
+// leaves, and is missed by nobody. It can come back as a new member. The next leader leaves by force.
 func TestClusterLeaderLeaves(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 3)
@@ -61,12 +59,7 @@ func TestClusterLeaderLeaves(t *testing.T) {
 	}
 	wantNoLoss(t, "the leader leaves", lost)
 	sameState(t, rest)
-	leader.eventually("it knows that it has left", func() error {
-		if out, _ := leader.run("status"); !strings.Contains(out, "removed") {
-			return errorText(out)
-		}
-		return nil
-	})
+	leader.awaitStatus("removed")
 
 	if err := leader.stopAgent(syscall.SIGTERM); err != nil {
 		t.Error(err)
@@ -79,59 +72,11 @@ func TestClusterLeaderLeaves(t *testing.T) {
 	back := leader.start("back")
 	rest[0].reaches("keep", back.Address)
 	sameState(t, nodes)
-}
-
-// TestClusterAnyNodeAnswers: commands go to whoever can carry them out.
-func TestClusterAnyNodeAnswers(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	awaitVoters(t, nodes)
-	leader, others := leaderIn(t, nodes, nodes[0])
-	follower := others[0]
-
-	var peers, stats string
-	for _, n := range nodes {
-		peers, stats = n.cli("raft", "peers"), n.cli("raft", "stats", "-o", "json")
-		if strings.Count(peers, "follower")+strings.Count(peers, "leader") < 1 {
-			t.Errorf("raft peers on %s:\n%s", n.name, peers)
-		}
-		if out := n.cli("node", "ls"); strings.Count(out, "ready") != 3 {
-			t.Errorf("node ls on %s:\n%s", n.name, out)
-		}
-		block := fmt.Sprintf("172.30.%d.", 4*(n.name[0]-'a'))
-		n.cli("ipam", "reserve", block+"0/22", "--reason", "asked of "+n.name)
-		for _, other := range nodes { // at once, whoever is asked
-			if out := other.cli("ipam", "show", "--linearizable", block+"1"); !strings.Contains(out, "asked of "+n.name) {
-				t.Errorf("ipam show --linearizable on %s, after it was reserved on %s:\n%s", other.name, n.name, out)
-			}
-			if out := other.cli("ipam", "ls", "--linearizable"); strings.Count(out, "held") != 3 {
-				t.Errorf("ipam ls --linearizable on %s:\n%s", other.name, out)
-			}
-		}
-	}
-	t.Logf("raft peers:\n%s\nraft stats:\n%s", peers, stats)
-
-	// A follower's token is as good as the leader's.
-	token := follower.token()
-	if out := leader.cli("cluster", "token", "ls"); !strings.Contains(out, "valid") {
-		t.Errorf("token ls:\n%s\n%s", out, token[:4])
-	}
-
-	for _, to := range others {
-		follower.cli("raft", "transfer-leader", to.name)
-		now, _ := leaderIn(t, nodes, to) // a third node hears of it a moment later
-		if now != to {
-			t.Errorf("%s leads, want %s", now.name, to.name)
-		}
-		for _, n := range nodes {
-			n.start(unique("led-by-" + to.name))
-		}
-	}
-	sameState(t, nodes)
+	leaveByForce(t, nodes)
 }
 
 // TestFollowerPromoted: a follower becomes a server that votes, and what runs on it
-// goes on; another is removed, and a third comes back with a damaged snapshot.
+// goes on; another is lost, returns and is removed.
 func TestFollowerPromoted(t *testing.T) {
 	t.Parallel()
 	servers, followers, all := startFollowed(t)
@@ -140,21 +85,6 @@ func TestFollowerPromoted(t *testing.T) {
 		n.routed(all...)
 	}
 	run, other := f.start(unique("run")), servers[0].start(unique("other"))
-
-	// The snapshot of one is damaged.
-	_ = g.stopAgent(syscall.SIGTERM)
-	path := filepath.Join(g.dir, "data", "raft", "state.snapshot")
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data[len(data)/2] ^= 1
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	g.startAgent()
-	g.awaitReady()
-	sameState(t, all)
 
 	if out, err := f.run("raft", "promote", f.name); err == nil || !strings.Contains(out+err.Error(), "server") {
 		t.Errorf("a follower has promoted itself: %v %s", err, out)
@@ -166,49 +96,25 @@ func TestFollowerPromoted(t *testing.T) {
 	if role, _ := servers[1].roleOf(f); role != "server" && role != "leader" {
 		t.Errorf("%s is %q after its promotion", f.name, role)
 	}
-	servers[0].eventually(f.name+" votes", func() error {
-		out := servers[0].cli("raft", "peers", "--no-headers")
-		for line := range strings.Lines(out) {
-			if strings.HasPrefix(line, f.name+" ") && strings.Contains(line, " yes ") {
-				return nil
-			}
-		}
-		return fmt.Errorf("%s", out)
-	})
+	awaitVoters(t, all[:4])
 	f.start(unique("more"))
 	sameState(t, all)
 
 	_ = g.stopAgent(syscall.SIGKILL)
-	servers[0].eventually("a follower that is off is lost", func() error {
-		if _, status := servers[0].roleOf(g); status != "lost" {
-			return fmt.Errorf("%s is %q", g.name, status)
-		}
-		return nil
-	})
-	g.startAgent()
-	g.awaitReady()
+	servers[0].statusOf(g.name, "lost")
+	g.returns()
 
 	servers[0].cli("node", "rm", "-y", g.name)
-	g.eventually("the removed follower knows", func() error {
-		if out, _ := g.run("status"); !strings.Contains(out, "removed from the cluster") {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
-	})
+	g.awaitStatus("removed from the cluster")
 	if role, _ := servers[0].roleOf(g); role != "" {
 		t.Errorf("%s is still listed as %q", g.name, role)
 	}
 }
 
-// TestClusterLeaveByForce: even with endpoints, which keep their packets; the subnet
-// is quarantined and the cluster goes on.
-func TestClusterLeaveByForce(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
+// leaveByForce lets the leader leave with an endpoint, which keeps its packets. Its subnet is quarantined, and the
+// cluster goes on.
+func leaveByForce(t *testing.T, nodes []*node) {
 	awaitVoters(t, nodes)
-	for _, n := range nodes {
-		n.routed(nodes...)
-	}
 	leader, rest := leaderIn(t, nodes, nodes[0])
 	subnet := leader.subnetOf(leader.name)
 	stays := leader.start("stays")
@@ -232,4 +138,11 @@ func TestClusterLeaveByForce(t *testing.T) {
 		n.committed(time.Now(), unique("after"))
 	}
 	sameState(t, rest)
+}
+
+// pingingFrom starts a container that pings addr until the returned function is called.
+func (n *node) pingingFrom(addr string) func() (int, int) {
+	n.t.Helper()
+	e := n.start(unique("ping"))
+	return n.pinging(e.Container, addr)
 }

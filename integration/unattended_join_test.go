@@ -21,24 +21,10 @@ func (m *node) scriptCommand(script string) *exec.Cmd {
 	return cmd
 }
 
-// TestStatusAfterJoin checks that `status --wait` shows no warning while a new node's tunnel and relay come up.
-func TestStatusAfterJoin(t *testing.T) {
-	j := newJourney(t)
-	server := j.cluster()[0]
-	for site := 10; site < 13; site++ {
-		home := j.add(j.newSite(site))
-		home.cli("cluster", "join", "192.0.2.1", "--token-file", writeConfig(t, server.token()))
-		for _, m := range []*node{home, server} {
-			if status := m.cli("status", "--wait", "--brief"); strings.TrimSpace(status) != "OK" {
-				t.Errorf("after the join of %s, %s reports: %s", home.name, m.name, status)
-			}
-		}
-	}
-}
-
 // TestShortLivedMachines joins a machine before the server is up, destroys that machine, and follows the hint that the
 // next machine gets from the full range.
 func TestShortLivedMachines(t *testing.T) {
+	t.Parallel()
 	j := newJourney(t)
 	server, first, second := j.add(nil), j.add(nil), j.add(nil)
 	server.cli("cluster", "init", "--network", "10.120.0.0/24", "--subnet-prefix", "25")
