@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestDockerRecord makes a record as dockerd does. TestDocker in package integration has the real one.
+// TestDockerRecord makes a record as dockerd does. TestDockerProject in package integration has the real one.
 func TestDockerRecord(t *testing.T) {
 	t.Parallel()
 	ctrd := testx.StartContainerd(t, testx.Options{Images: []testx.Image{testx.MustBusybox(t)}})

@@ -235,11 +235,15 @@ func (n *node) startContainerd(o nodeOptions) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	images := []testx.Image{img}
+	if o.docker == "" || o.nerdctl { // Docker has a store of its own.
+		images = append(images, o.images...)
+	}
 	_, isBenchmark := t.(*testing.B)
 	n.containerd = testx.StartContainerd(t, testx.Options{
 		DefaultTimers: isBenchmark,
 
-		Version: o.version, NetNS: n.host.Name, Images: append([]testx.Image{img}, o.images...), Through: slices.Concat(o.through, n.host.AsOwner()),
+		Version: o.version, NetNS: n.host.Name, Images: images, Through: slices.Concat(o.through, n.host.AsOwner()),
 		Env: append([]string{"STELLAR_ADDRESS=unix://" + filepath.Join(n.dir, "run", "stellar.sock")}, o.env...), // for stellar-runc
 	})
 	t.Cleanup(func() {

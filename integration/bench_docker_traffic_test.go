@@ -124,7 +124,7 @@ func connectedBridges(b *testing.B, beds [2]*node) paths {
 	for i, name := range []string{"connected-client", "connected-far"} {
 		beds[i].docker("network", "create", connectedNetwork)
 		guests[i] = beds[i].startGuest(b, connectedNetwork, name)
-		beds[i].mustStellarDocker("connect", connectedNetwork)
+		beds[i].stellarDocker("connect", connectedNetwork)
 		guests[i].addr = beds[i].awaitLease(name)
 	}
 	beds[0].awaitPing("connected-client", guests[1].addr)

@@ -19,7 +19,7 @@ func dockerUp(b *testing.B, t *table, with, without *node) {
 	}
 	managed, connected, plain := with.project("bench", file), with.project("linked", file), without.project("bench", file)
 	connected.plain("up", "-d")
-	with.mustStellarDocker("connect", "linked_default")
+	with.stellarDocker("connect", "linked_default")
 	connected.plain("down")
 
 	timed := func(compose func(...string) composeResult, check func()) func() float64 {

@@ -68,7 +68,7 @@ func newBrokenDockerBed(t *testing.T, s broken.Setup) *brokenBed {
 	if s.NewDocker {
 		version = newDocker
 	}
-	pair := newPlainDockerPair(t, version, nil)
+	pair := newMachinePair(t, nodeOptions{docker: version})
 	b := emptyBrokenBed(t, pair.in.lan)
 	b.home = pair.site
 	b.docker = map[string]*node{"a": pair.server, "b": pair.home}

@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -34,7 +33,7 @@ networks: {proxy: {external: true}}
 
 // lastingShop runs lastingProject with app and db at home, and with web on the server.
 type lastingShop struct {
-	*plainDockerPair
+	*machinePair
 	atHome, atServer *composeDir
 }
 
@@ -42,33 +41,32 @@ type lastingShop struct {
 // last through `docker compose down`, a prune, reboots and the loss of the leader.
 func TestConnectionLasts(t *testing.T) {
 	t.Parallel()
-	withEachDockerPair(t, nil, func(p *plainDockerPair) {
-		s := lastingShop{p, p.home.project("shop", lastingProject), p.server.project("shop", lastingProject)}
-		s.connect()
-		s.stopDatabaseBesideStrayCopy()
+	p := newMachinePair(t, nodeOptions{docker: newDocker})
+	s := lastingShop{p, p.home.project("shop", lastingProject), p.server.project("shop", lastingProject)}
+	s.connect()
+	s.stopDatabaseBesideStrayCopy()
 
-		s.t.Log("docker compose down, a prune, and up")
-		s.recreateAtHome()
-		s.worksAcrossMachines()
+	s.t.Log("docker compose down, a prune, and up")
+	s.recreateAtHome()
+	s.worksAcrossMachines()
 
-		s.t.Log("a reboot in which Docker starts before the agent")
-		s.home.powerOff()
-		s.home.powerOnWithDocker(true)
-		s.worksAcrossMachines()
+	s.t.Log("a reboot in which Docker starts before the agent")
+	s.home.powerOff()
+	s.home.powerOnWithDocker(true)
+	s.worksAcrossMachines()
 
-		s.t.Log("a reboot and new networks, without a leader")
-		s.server.powerOff()
-		s.home.powerOff()
-		s.home.bootInSystemdOrder()
-		s.startedWithInterfacesAtHome()
-		s.recreateAtHome()
+	s.t.Log("a reboot and new networks, without a leader")
+	s.server.powerOff()
+	s.home.powerOff()
+	s.home.bootInSystemdOrder()
+	s.startedWithInterfacesAtHome()
+	s.recreateAtHome()
 
-		s.t.Log("the leader boots")
-		s.server.bootInSystemdOrder()
-		s.startedWithInterfaces(s.server, "shop-web-1", 1)
-		s.worksAcrossMachines()
-		s.server.findsExactly("--all-nodes")
-	})
+	s.t.Log("the leader boots")
+	s.server.bootInSystemdOrder()
+	s.startedWithInterfaces(s.server, "shop-web-1", 1)
+	s.worksAcrossMachines()
+	s.server.findsExactly("--all-nodes")
 }
 
 func (s lastingShop) connect() {
@@ -78,8 +76,8 @@ func (s lastingShop) connect() {
 	s.server.docker("network", "create", "proxy")
 	s.atHome.plain("up", "-d", "app", "db")
 	s.atServer.plain("up", "-d", "web")
-	s.stellarDocker(s.home, "connect", "shop_default", "proxy")
-	s.stellarDocker(s.server, "connect", "--join", "shop_default")
+	s.home.stellarDocker("connect", "shop_default", "proxy")
+	s.server.stellarDocker("connect", "--join", "shop_default")
 	s.server.cli("network", "set", "shop-default", "--discovery")
 	s.worksAcrossMachines()
 	s.server.findsExactly("--all-nodes")
@@ -146,7 +144,7 @@ func (s lastingShop) startedWithInterfacesAtHome() {
 	s.t.Helper()
 	s.startedWithInterfaces(s.home, "shop-app-1", 2)
 	s.startedWithInterfaces(s.home, "shop-db-1", 1)
-	s.fetches(s.home, "shop-app-1", "db", "db@home")
+	s.home.prints("shop-app-1", "wget -qO- http://db/", "db@home")
 }
 
 // startedWithInterfaces checks how many of Stellar's interfaces the container's first instruction saw.
@@ -166,22 +164,14 @@ func (s lastingShop) startedWithInterfaces(m *node, container string, want int) 
 // worksAcrossMachines waits until names, `service ls` and discovery are right on both machines.
 func (s lastingShop) worksAcrossMachines() {
 	s.t.Helper()
-	s.fetches(s.server, "shop-web-1", "db", "db@home")
-	s.fetches(s.server, "shop-web-1", "app", "app@home")
-	s.fetches(s.home, "shop-app-1", "web", "web@server")
+	s.server.prints("shop-web-1", "wget -qO- http://db/", "db@home")
+	s.server.prints("shop-web-1", "wget -qO- http://app/", "app@home")
+	s.home.prints("shop-app-1", "wget -qO- http://web/", "web@server")
 	s.server.seesServices("shop", s.home, "app running", "db running")
 
 	addressOfDatabase := []string{"container", "inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", "shop-db-1"}
 	s.discovers(s.home, "shop-app-1", s.home.docker(addressOfDatabase...), addressOfDatabase...)
 	s.discovers(s.server, "shop-web-1", fmt.Sprint(s.home.endpointsOf("shop-db-1")[0].Address), addressOfDatabase...)
-}
-
-func (s lastingShop) fetches(m *node, container, host, want string) {
-	s.t.Helper()
-	m.eventually(container+" reaches "+host, func() error {
-		page, err := m.daemon.do("exec", container, "timeout", "5", "wget", "-qO-", "http://"+host+"/")
-		return errors.Join(err, sameNames([]string{page}, want))
-	})
 }
 
 // discovers runs Docker's client against the discovery socket, in a container's network namespace, until it prints want.

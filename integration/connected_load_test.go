@@ -27,41 +27,38 @@ import (
 func TestConnectUnderLoad(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "curl")
-	withEachDockerPair(t, []testx.Image{debianPrograms(t)}, func(p *plainDockerPair) {
-		visit := p.startNotesAtHome()
-		before := p.inspectNotes()
-		clients := map[string]func() error{
-			"requests through Traefik": visit,
-			"inserts in one session":   p.openDatabaseSession("insert into visits default values returning 'ok';"),
-			"new database sessions":    p.openDatabaseSession("\\connect\nselect 'ok';"),
+	p := newMachinePair(t, nodeOptions{docker: debianDocker, images: []testx.Image{debianPrograms(t)}})
+	visit := p.startNotesAtHome()
+	before := p.inspectNotes()
+	clients := map[string]func() error{
+		"requests through Traefik": visit,
+		"inserts in one session":   p.openDatabaseSession("insert into visits default values returning 'ok';"),
+		"new database sessions":    p.openDatabaseSession("\\connect\nselect 'ok';"),
+	}
+	change := func(args ...string) {
+		p.home.stellarDocker(args...)
+		if diff := cmp.Diff(before, p.inspectNotes()); diff != "" {
+			p.t.Errorf("%v changes the output of docker inspect:\n%s", args, diff)
 		}
-		change := func(args ...string) {
-			p.stellarDocker(p.home, args...)
-			if diff := cmp.Diff(before, p.inspectNotes()); diff != "" {
-				p.t.Errorf("%v changes the output of docker inspect:\n%s", args, diff)
-			}
-		}
-		p.whileClientsRun(clients, func() {
-			// Several rounds give a client more chances to meet a half-finished change. In the middle of each round, the
-			// app is in only one connected network.
-			for range 3 {
-				change("connect", "proxy", "notes_default")
-				change("disconnect", "notes_default")
-				change("disconnect", "proxy")
-			}
+	}
+	p.whileClientsRun(clients, func() {
+		// Several rounds give a client more chances to meet a half-finished change. In the middle of each round, the
+		// app is in only one connected network.
+		for range 3 {
 			change("connect", "proxy", "notes_default")
-			p.reachNotesFromServer()
-			change("disconnect", "proxy", "notes_default")
-			p.awaitNotesAtServer("404 page not found")
-		})
+			change("disconnect", "notes_default")
+			change("disconnect", "proxy")
+		}
 	})
 }
 
 // startNotesAtHome starts Traefik, an app and its database on plain Docker. The returned function visits the app from
 // the LAN, and fails unless the app sees Traefik's Docker address.
-func (p *plainDockerPair) startNotesAtHome() (visit func() error) {
+func (p *machinePair) startNotesAtHome() (visit func() error) {
 	p.home.docker("network", "create", "proxy")
-	p.startTraefik(p.home, p.home.daemon.socket())
+	traefik := p.home.project("traefik", homeTraefikProject(p.t))
+	traefik.write("compose.override.yaml", `services: {traefik: {volumes: ["`+p.home.daemon.socket()+`:/var/run/docker.sock:ro"]}}`)
+	traefik.plain("up", "-d")
 	notes := p.home.project("notes", notesProject)
 	notes.write(".env", "DB_PASSWORD=secret\n")
 	notes.plain("up", "-d")
@@ -74,41 +71,9 @@ func (p *plainDockerPair) startNotesAtHome() (visit func() error) {
 	return visit
 }
 
-// startTraefik starts Traefik in the network "proxy". Traefik reads the containers from the given socket.
-func (p *plainDockerPair) startTraefik(m *node, socket string) {
-	traefik := m.project("traefik-"+m.name, homeTraefikProject(p.t))
-	traefik.write("compose.override.yaml", `services: {traefik: {volumes: ["`+socket+`:/var/run/docker.sock:ro"]}}`)
-	traefik.plain("up", "-d")
-}
-
-// reachNotesFromServer checks that the server reaches the app from a connected network, by discovery, and the database
-// from a managed network, by its name.
-func (p *plainDockerPair) reachNotesFromServer() {
-	// With the same Docker subnet on both machines, the app's Docker address would lead to the server's own bridge.
-	subnet := p.home.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Subnet}}", "proxy")
-	p.server.docker("network", "create", "--subnet", subnet, "proxy")
-	p.stellarDocker(p.server, "connect", "proxy")
-	p.server.cli("network", "set", "proxy", "--discovery")
-	p.startTraefik(p.server, p.server.discoverySocket("proxy"))
-	p.awaitNotesAtServer(fmt.Sprintf("first note for %s via %s", homelabVisitor, p.server.endpointsOf("traefik")[0].Address))
-
-	const report = `services:
-  report: {image: debian, pull_policy: never, entrypoint: [sleep, 1d], stop_signal: SIGKILL, volumes: ["/usr:/usr:ro"]}`
-	p.server.project("notes", report).compose("up", "-d", "--join", "report")
-	p.server.eventually("the server reads the database", func() error {
-		row, err := p.server.daemon.do("exec", "notes-report-1", "debian", "psql", "-At", "-c", "table notes", "postgres://postgres:secret@db?connect_timeout=3")
-		return errors.Join(err, sameNames([]string{row}, "first note"))
-	})
-}
-
-func (p *plainDockerPair) awaitNotesAtServer(prefix string) {
-	p.t.Helper()
-	p.server.eventually("the server's Traefik answers", func() error { return checkPage(p.in.lan.Outside, "192.0.2.1", "notes", prefix) })
-}
-
 // inspectNotes returns `docker inspect` of the containers and networks at home. It omits the health checks' log and the
 // running `docker exec` commands, which change by themselves.
-func (p *plainDockerPair) inspectNotes() (objects []map[string]any) {
+func (p *machinePair) inspectNotes() (objects []map[string]any) {
 	p.t.Helper()
 	if err := json.Unmarshal([]byte(p.home.docker("inspect", "traefik", "notes-app-1", "notes-db-1", "proxy", "notes_default")), &objects); err != nil {
 		p.t.Fatal(err)
@@ -131,7 +96,7 @@ func (p *plainDockerPair) inspectNotes() (objects []map[string]any) {
 
 // openDatabaseSession starts psql in the app's container. Each call of the returned function runs the script, which must
 // print "ok". Without a terminal, psql exits when it loses its connection.
-func (p *plainDockerPair) openDatabaseSession(script string) (run func() error) {
+func (p *machinePair) openDatabaseSession(script string) (run func() error) {
 	ctx, kill := context.WithCancel(p.t.Context())
 	cmd := exec.CommandContext(ctx, p.home.daemon.client(), "exec", "-i", "notes-app-1", "debian", "psql", "-qAt", "-v", "ON_ERROR_STOP=1", "-h", "db", "-U", "postgres")
 	stdin, stdinErr := cmd.StdinPipe()
@@ -154,7 +119,7 @@ func (p *plainDockerPair) openDatabaseSession(script string) (run func() error) 
 }
 
 // whileClientsRun calls each client once before do, repeatedly during do, and once afterwards. Any error fails the test.
-func (p *plainDockerPair) whileClientsRun(clients map[string]func() error, do func()) {
+func (p *machinePair) whileClientsRun(clients map[string]func() error, do func()) {
 	ctx, stop := context.WithCancel(p.t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -14,8 +14,8 @@ import (
 func TestConnectKeepsUsersRules(t *testing.T) {
 	t.Parallel()
 	const dockerSubnet, dockerGateway = "172.30.0.0/24", "172.30.0.1"
-	h := newDockerHosts(t, newDocker)
-	server, home := h.server, h.home
+	h := newMachinePair(t, nodeOptions{docker: newDocker, images: []testx.Image{testx.MustProbe(t)}})
+	server, home, client := h.server, h.home, h.in.newVisitor(77)
 	respond := func(b *node, name, network string) {
 		b.docker("run", "-d", "--name", name, "--network", network, testx.ProbeName, "/bin/probe", "respond", name, "80", "81")
 	}
@@ -54,8 +54,8 @@ func TestConnectKeepsUsersRules(t *testing.T) {
 
 	server.cli("network", "create", "prod")
 	home.docker("run", "-d", "--name", "admin", "--network", "none", "-l", "stellar.io/network=prod", testx.ProbeName, "/bin/probe", "respond", "admin", "80")
-	server.forward("8443", "admin:80", "--allow-from", h.client.address)
-	h.client.gets("tcp", "192.0.2.1:8443", "admin 80")
+	server.forward("8443", "admin:80", "--allow-from", client.address)
+	client.gets("tcp", "192.0.2.1:8443", "admin 80")
 	isClosed("guest", "192.0.2.1", "8443")
 	server.runPrinted(server.awaitTrace("guest", server.name+":8443", "allow-from"))
 	server.prints("guest", "nc 192.0.2.1 8443 </dev/null", "admin 80 192.0.2.1:")

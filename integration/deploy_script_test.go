@@ -22,7 +22,7 @@ var deployScript = []string{
 
 // runsDeployScript runs deployScript without a terminal. Each command first refuses and changes nothing. After one run of
 // the command with --yes that the refusal prints, the unchanged script passes and changes nothing.
-func (b *adoptionBed) runsDeployScript() {
+func (b *proxiedDocker) runsDeployScript() {
 	b.cli("network", "create", "public", "--docker", "--discovery")
 	b.docker("run", "-d", "--name", "by-hand", "--stop-signal", "KILL", testx.BusyboxName, "sleep", "infinity")
 	project := b.project("deployed", composeServer+`services:

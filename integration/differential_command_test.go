@@ -104,7 +104,7 @@ func TestDifferentialOneOff(t *testing.T) {
 		s.is("runs of a one-off command", s.sh("p-web-1", "cat /state/runs"), "once")
 		s.is("one-off containers in ps", fmt.Sprint(strings.Contains(s.run("", "ps", "-a").stdout, "-run-")), s.listed("one-off containers", "true", "false"))
 
-		engine := map[bool]string{true: "docker", false: binary}[s.docker != nil]
+		engine := map[bool]string{true: "docker", false: binary}[s.daemon != nil]
 		r := s.output(s.command(s.path, "script", "-qec", engine+" compose run --rm web sh -c 'sleep 1; tty; exit 5'", "/dev/null"))
 		if r.code != 5 || !strings.Contains(r.stdout, "/dev/pts/") {
 			s.t.Errorf("run on a terminal: %v", r)

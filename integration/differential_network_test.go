@@ -48,7 +48,7 @@ networks:
 func TestDifferentialNetworks(t *testing.T) {
 	t.Parallel()
 	differential(t, networkKeysFile, []testx.Image{appImage(t, "v1")}, func(s *engineSide) {
-		if s.docker != nil {
+		if s.daemon != nil {
 			s.nerd("network", "create", "--subnet", "10.6.0.0/24", "shared")
 		} else {
 			s.cli("network", "create", "--subnet", "10.6.0.0/24", "shared")
@@ -206,9 +206,9 @@ func TestDifferentialSidecar(t *testing.T) {
 		s.crash("p-app-1")
 		works()
 		s.reboot()
-		if s.docker != nil { // dockerd gives up on the app if it tries that before the VPN: moby/moby#11777
-			s.docker.docker("start", "p-vpn-1")
-			s.docker.docker("start", "p-app-1")
+		if s.daemon != nil { // dockerd gives up on the app if it tries that before the VPN: moby/moby#11777
+			s.docker("start", "p-vpn-1")
+			s.docker("start", "p-app-1")
 		}
 		works()
 		s.crash("p-vpn-1")

@@ -23,8 +23,8 @@ func connectedSetup(seed uint64) splitSetup {
 func (s *splitSide) startConnected(machine int) {
 	m := s.machines[machine]
 	m.must("up -d --no-deps", s.servicesOn(machine)...)
-	networks := strings.Fields(m.docker.docker("network", "ls", "--filter", "label=com.docker.compose.project=p", "--format", "{{.Name}}"))
-	m.docker.mustStellarDocker("connect", append(slices.Clone(networks), "--join="+fmt.Sprint(machine > 0))...)
+	networks := strings.Fields(m.docker("network", "ls", "--filter", "label=com.docker.compose.project=p", "--format", "{{.Name}}"))
+	m.stellarDocker(append([]string{"connect", "--join=" + fmt.Sprint(machine > 0)}, networks...)...)
 	s.stellarUp(machine)
 	if changes := m.changes(); len(changes) > 0 {
 		s.t.Errorf("connecting the networks of %s has changed containers: %q", m.name, changes)
@@ -34,10 +34,10 @@ func (s *splitSide) startConnected(machine int) {
 // wantNetworkKinds checks that each machine has used the kind of network that the setup asks for.
 func (s *splitSide) wantNetworkKinds() {
 	for i, m := range s.machines {
-		used := strings.Fields(strings.ReplaceAll(m.docker.docker("ps", "--format", "{{.Networks}}"), ",", " "))
+		used := strings.Fields(strings.ReplaceAll(m.docker("ps", "--format", "{{.Networks}}"), ",", " "))
 		slices.Sort(used)
 		for _, network := range slices.Compact(used) {
-			if got, want := m.docker.isManaged(network), !s.connected[i]; got != want {
+			if got, want := m.isManaged(network), !s.connected[i]; got != want {
 				s.t.Errorf("the network %s of %s is managed: %t, want %t", network, m.name, got, want)
 			}
 		}

@@ -2,6 +2,8 @@
 
 package integration
 
+import "testing"
+
 const splitPageService = `
 x-page: &page
   image: debian
@@ -27,8 +29,8 @@ services:
   db: {<<: *page, environment: {WHO: own}, healthcheck: {test: "true", interval: 1h}}
   broken: {<<: *page, environment: {WHO: broken}, healthcheck: {test: [CMD, missing], interval: 3s, retries: 1}, networks: {default: {aliases: [pool]}}}
   sound: {<<: *page, networks: {default: {aliases: [pool]}}}
-  one: {<<: *page, healthcheck: {test: "wget -qO- http://two", interval: 3s}}
-  two: {<<: *page, healthcheck: {test: "wget -qO- http://one", interval: 3s}}
+  one: {<<: *page, healthcheck: {test: "wget -qO- http://two", interval: 1h, start_period: 1h, start_interval: 3s}}
+  two: {<<: *page, healthcheck: {test: "wget -qO- http://one", interval: 1h, start_period: 1h, start_interval: 3s}}
   shard1: *shard
   shard2: *shard
   shard3: *shard
@@ -57,12 +59,13 @@ var splitNamesGroups = [][]string{
 func healthHidesNoName(s *splitSide) {
 	for service, want := range map[string]string{"db": "starting", "broken": "unhealthy", "one": "healthy", "two": "healthy"} {
 		m := s.at(service)
-		m.sees("the health of "+service, want, func() string { return m.docker.docker("inspect", "-f", "{{.State.Health.Status}}", "p-"+service+"-1") })
+		m.sees("the health of "+service, want, func() string { return m.docker("inspect", "-f", "{{.State.Health.Status}}", "p-"+service+"-1") })
 	}
 	s.answers("app", resolve("pool")+" | wc -w", s.listed("an unhealthy or paused replica", s.apart("app", "broken"), "2", "1"))
 	for _, asker := range []string{"shard1", "shard2", "shard3"} {
 		s.answers(asker, fetches("db", "broken"), "own broken")
 	}
+	s.at("broken").docker("stop", "p-broken-1") // Each of its health checks starts runc.
 }
 
 // stellarAddress returns the address that `stellar ps` shows for a service with one network.
@@ -119,11 +122,11 @@ func sentinelCountsReplicas(s *splitSide) {
 // are named "db", and the app shares a network with each. While both run, "db" must resolve to the app's own database.
 func namesakeStaysApart(s *splitSide) {
 	m := s.at("app")
-	other := m.docker.project("other", splitPageService+`
+	other := m.project("other", splitPageService+`
 services: {db: {<<: *page, environment: {WHO: foreign}}}
 networks: {default: {name: p_shared, external: true}}
 `)
-	m.docker.docker("compose", "--project-directory", other.path, "up", "-d")
+	m.docker("compose", "--project-directory", other.path, "up", "-d")
 	s.answers("app", fetches("other-db-1", "db.p_shared"), "foreign foreign")
 	m.is("the app's db", s.sh("app", fetches("db", "db", "db")), "own own own")
 
@@ -132,4 +135,32 @@ networks: {default: {name: p_shared, external: true}}
 	m.is("the app's stopped db", s.sh("app", fetches("db")), s.listed("a service that is stopped", len(s.machines) > 1, "foreign", "-"))
 	s.at("db").must("start db")
 	s.answers("app", fetches("db"), "own")
+}
+
+const splitLinksFile = splitPageService + `
+services:
+  app: {<<: *page, links: ["db:database"]}
+  other: *page
+  db: {<<: *page, environment: {WHO: db}}
+`
+
+// TestDifferentialSplitLinks checks that a compose `links` alias resolves across machines. Only the service that
+// declares the link may see the alias. The alias must also survive a plain `docker compose up` that reads Stellar's
+// override file.
+func TestDifferentialSplitLinks(t *testing.T) {
+	t.Parallel()
+	// In the run with Stellar, these two groups of services always land on different machines.
+	groups := [][]string{{"app", "other"}, {"db"}}
+	splitDifferential(t, debianDocker, []splitSetup{{name: "managed", seed: 1}}, splitLinksFile, groups, func(s *splitSide) {
+		byNameAndAlias := fetches("db", "database")
+		s.answers("app", byNameAndAlias, "db db")
+		s.answers("other", byNameAndAlias, "db -")
+
+		s.settle()
+		s.everywhere("up -d --force-recreate")
+		s.answers("app", byNameAndAlias, "db db")
+
+		s.at("app").must("-f compose.yaml up -d --no-deps app") // With -f, compose does not read the override file.
+		s.answers("app", byNameAndAlias, s.listed("an alias in `links`", s.apart("app", "db"), "db db", "db -"))
+	})
 }

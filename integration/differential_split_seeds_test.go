@@ -9,49 +9,21 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/faults"
 )
 
-var (
-	tenSeeds = []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
-	// connectedSeeds has the seeds of the tests with connected networks, for each version of Docker.
-	connectedSeeds = map[string][]uint64{newDocker: tenSeeds, debianDocker: tenSeeds[:5]}
-)
-
-// TestDifferentialSplitSeeds lives through a site and through the services of splitNamesFile, each on ten placements. STELLAR_SEED replaces the seeds.
+// TestDifferentialSplitSeeds lives through a site and through the services of splitNamesFile, each with managed networks
+// on the fast path and with connected networks. The seed places the services, and selects Docker's version, the machines
+// with the fast path, and the machines that connect their networks.
 func TestDifferentialSplitSeeds(t *testing.T) {
 	t.Parallel()
-	var setups []splitSetup
-	for _, seed := range chosenSeeds(t, tenSeeds) {
-		setups = append(setups, splitSetup{name: fmt.Sprint("managed-", seed), seed: seed})
+	seed := faults.Seed(t, "./integration")
+	setups := func(seed uint64) []splitSetup {
+		return []splitSetup{{name: "managed", seed: seed, fastPath: 2 - int(seed%2)}, connectedSetup(seed)}
 	}
-	runSplitDifferentials(t, debianDocker, setups...)
-}
-
-// TestDifferentialSplitConnected takes the same steps with connected networks on one machine or on both.
-func TestDifferentialSplitConnected(t *testing.T) {
-	t.Parallel()
-	for packages, seeds := range connectedSeeds {
-		t.Run(packages, func(t *testing.T) {
-			t.Parallel()
-			var setups []splitSetup
-			for _, seed := range chosenSeeds(t, seeds) {
-				setups = append(setups, connectedSetup(seed))
-			}
-			runSplitDifferentials(t, packages, setups...)
-		})
-	}
-}
-
-// TestDifferentialSplitFastPath takes the same steps with the fast path on one machine, and on both.
-func TestDifferentialSplitFastPath(t *testing.T) {
-	t.Parallel()
-	runSplitDifferentials(t, debianDocker, splitSetup{name: "one", seed: 1, fastPath: 1}, splitSetup{name: "both", seed: 2, fastPath: 2})
-}
-
-func runSplitDifferentials(t *testing.T, packages string, setups ...splitSetup) {
 	t.Run("names", func(t *testing.T) {
 		t.Parallel()
-		splitDifferential(t, packages, setups, splitNamesFile, splitNamesGroups, func(s *splitSide) {
+		splitDifferential(t, dockerOfSeed(seed), setups(seed), splitNamesFile, splitNamesGroups, func(s *splitSide) {
 			healthHidesNoName(s)
 			redisFormsCluster(s)
 			sentinelCountsReplicas(s)
@@ -60,7 +32,7 @@ func runSplitDifferentials(t *testing.T, packages string, setups ...splitSetup) 
 	})
 	t.Run("site", func(t *testing.T) {
 		t.Parallel()
-		splitDifferential(t, packages, setups, splitSiteFile, splitSiteGroups, func(s *splitSide) {
+		splitDifferential(t, dockerOfSeed(seed+1), setups(seed+1), splitSiteFile, splitSiteGroups, func(s *splitSide) {
 			firewallReadsRoutes(s)
 			siteWorks(s, "first")
 			siteResolves(s)
@@ -80,14 +52,14 @@ func siteHasVisitors(s *splitSide) {
 	m.is("a one-off container's first instruction", strings.TrimSpace(r.stdout), "INSERT 0 1")
 
 	m = s.at("proxy")
-	m.is("the first instruction of docker run", m.docker.docker("run", "--rm", "--network", "p_front", testx.BusyboxName, "sh", "-c", fetches("app", "bound")), "second bound")
-	m.docker.docker("run", "-d", "--name", "visitor", testx.BusyboxName, "sh", "-c", "echo visitor >/tmp/index.html; exec httpd -f -h /tmp")
-	m.docker.docker("network", "connect", "--alias", "guest", "p_front", "visitor")
+	m.is("the first instruction of docker run", m.docker("run", "--rm", "--network", "p_front", testx.BusyboxName, "sh", "-c", fetches("app", "bound")), "second bound")
+	m.docker("run", "-d", "--name", "visitor", testx.BusyboxName, "sh", "-c", "echo visitor >/tmp/index.html; exec httpd -f -h /tmp")
+	m.docker("network", "connect", "--alias", "guest", "p_front", "visitor")
 	m.answers("visitor", fetches("app", "guarded"), "second guarded")
 	s.answers("bound", fetches("visitor", "guest"), "visitor visitor")
-	m.docker.docker("network", "disconnect", "p_front", "visitor")
+	m.docker("network", "disconnect", "p_front", "visitor")
 	s.answers("bound", fetches("visitor"), "-")
-	m.docker.docker("rm", "-f", "visitor")
+	m.docker("rm", "-f", "visitor")
 }
 
 // knownAddresses returns the addresses of a service that a program may have learnt: its own, its Stellar address, and
@@ -120,9 +92,9 @@ func siteIsClosed(s *splitSide) {
 	s.at("db").is("the database's pings of the rest", s.sh("db", pings(append(bound[s.place["db"]], "bound", hostResolver)...)), "done")
 	s.at("guarded").is("pings past a container's own firewall", s.sh("guarded", pings(hostResolver)), "done")
 	for i, m := range s.machines {
-		m.docker.docker("network", "create", "unrelated")
+		m.docker("network", "create", "unrelated")
 		for _, network := range []string{"unrelated", "bridge"} {
-			out := m.docker.docker("run", "--rm", "--network", network, testx.BusyboxName, "sh", "-c", pings(append(slices.Concat(db[i], bound[i]), "bound", hostResolver)...))
+			out := m.docker("run", "--rm", "--network", network, testx.BusyboxName, "sh", "-c", pings(append(slices.Concat(db[i], bound[i]), "bound", hostResolver)...))
 			m.is("pings from the network "+network, out, hostResolver+"\ndone")
 		}
 	}
@@ -161,8 +133,8 @@ func siteRestarts(s *splitSide) {
 
 	m := s.at("app")
 	if len(s.machines) > 1 {
-		m.docker.powerOff()
-		m.docker.powerOnWithDocker(s.place["db"] == 0)
+		m.powerOff()
+		m.powerOnWithDocker(s.place["db"] == 0)
 	} else {
 		m.reboot()
 	}

@@ -69,7 +69,7 @@ volumes: {data: {}}
 
 var splitSiteGroups = [][]string{{"proxy"}, {"app"}, {"db"}, {"cache"}, {"replica"}, {"bound"}, {"guarded", "firewall"}}
 
-// TestDifferentialSplit is the short part of TestDifferentialSplitSeeds and TestDifferentialSplitConnected.
+// TestDifferentialSplit is the short part of TestDifferentialSplitSeeds.
 func TestDifferentialSplit(t *testing.T) {
 	t.Parallel()
 	setups := []splitSetup{{name: "managed", seed: 1}, connectedSetup(1)}

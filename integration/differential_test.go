@@ -69,7 +69,7 @@ func TestDifferentialSite(t *testing.T) {
 		s.must("stop app")
 		s.is("runs of the failed one-off command", s.sh("p-db-1", "redis-cli ping")+s.output(s.command(s.path, "cat", "state/runs")).stdout, "PONG\n")
 		s.must("down -v")
-		if s.docker == nil { // Docker forgets that an inherited volume is anonymous
+		if s.daemon == nil { // Docker forgets that an inherited volume is anonymous
 			s.is("volumes", s.nerd("volume", "ls", "-q"), "")
 		}
 	})

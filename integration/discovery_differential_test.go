@@ -11,7 +11,7 @@ import (
 
 // comparesWithDockerd checks that the discovery socket and dockerd describe the same containers in the same way. The
 // socket must also be read-only, and must hide each container's environment and command.
-func (b *discoveryBed) comparesWithDockerd() {
+func (b *discoveryPair) comparesWithDockerd() {
 	b.comparesFields()
 	b.comparesFilters()
 	all, err := b.at(b.server, "container", "inspect", "apps-vault-1")
@@ -24,7 +24,7 @@ func (b *discoveryBed) comparesWithDockerd() {
 	}
 }
 
-func (b *discoveryBed) comparesFields() {
+func (b *discoveryPair) comparesFields() {
 	ours, dockers := dockerstate.NewAPI(b.server.discoverySocket("public")), dockerstate.NewAPI(b.home.daemon.socket())
 	get := func(api *dockerstate.API, path, filters string) map[string]string {
 		var answer any
@@ -85,7 +85,7 @@ func flattenJSON(path string, value any, fields map[string]string) {
 	}
 }
 
-func (b *discoveryBed) comparesFilters() {
+func (b *discoveryPair) comparesFilters() {
 	compare := func(args ...string) {
 		want := slices.DeleteFunc(strings.Fields(b.home.docker(args...)), func(name string) bool { return name == "apps-private-1" })
 		got, err := b.at(b.server, args...)

@@ -4,7 +4,6 @@ package integration
 
 import (
 	"errors"
-	"fmt"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -79,9 +78,9 @@ func declined(command string) string { return "echo n | script -qec '" + command
 // manageProxyNet replaces the plain network proxy_net with a managed network.
 const manageProxyNet = "docker compose down && docker network rm proxy_net && stellar network create proxy-net --subnet-prefix 24 --allow-from none && stellar compose up -d"
 
-// exposureBed has Traefik and appsWithLogin on the server, and appForLAN at home.
-type exposureBed struct {
-	*discoveryBed
+// exposedApps has Traefik and appsWithLogin on the server, and appForLAN at home.
+type exposedApps struct {
+	*discoveryPair
 	apps, photos *composeDir
 }
 
@@ -92,7 +91,7 @@ func TestDiscoveryOpensNothingUnannounced(t *testing.T) {
 	for state, join := range map[string]string{"connected": "stellar docker connect proxy_net", "managed": manageProxyNet} {
 		t.Run(state, func(t *testing.T) {
 			t.Parallel()
-			b := newExposureBed(t)
+			b := newExposedApps(t)
 			b.server.says(b.apps.path, join+" && stellar docker ls | grep 'proxy_net *"+state+"'", 0)
 			b.runTraefik(b.server.daemon.socket())
 			b.keepsLogin()
@@ -105,8 +104,8 @@ func TestDiscoveryOpensNothingUnannounced(t *testing.T) {
 	}
 }
 
-func newExposureBed(t *testing.T) exposureBed {
-	b := exposureBed{discoveryBed: newDiscoveryBed(t)}
+func newExposedApps(t *testing.T) exposedApps {
+	b := exposedApps{discoveryPair: newDiscoveryPair(t)}
 	b.network = "proxy-net"
 	b.apps, b.photos = b.server.project("apps", appsWithLogin), b.home.project("photos", appForLAN)
 	b.server.docker("network", "create", "proxy_net")
@@ -118,7 +117,7 @@ func newExposureBed(t *testing.T) exposureBed {
 	return b
 }
 
-func (b exposureBed) runTraefik(socket string) {
+func (b exposedApps) runTraefik(socket string) {
 	args := strings.Fields("run -d --name traefik --restart always --stop-signal SIGKILL --network proxy_net -p 80:80")
 	for _, mount := range append(traefikMounts(b.t), filepath.Dir(socket)+":/sock:ro") {
 		args = append(args, "-v", mount)
@@ -129,7 +128,7 @@ func (b exposureBed) runTraefik(socket string) {
 }
 
 // visitVault returns the answers for the public page and for /admin. A private page fails the test immediately.
-func (b exposureBed) visitVault() []string {
+func (b exposedApps) visitVault() []string {
 	b.t.Helper()
 	public, admin := b.visit(publicURL), b.visit(adminURL)
 	if public == "private" || admin == "private" {
@@ -138,13 +137,13 @@ func (b exposureBed) visitVault() []string {
 	return []string{public, admin}
 }
 
-func (b exposureBed) keepsLogin() {
+func (b exposedApps) keepsLogin() {
 	b.t.Helper()
 	b.server.eventually("the app answers, and /admin needs a login", func() error { return sameNames(b.visitVault(), "vault", "401 Unauthorized") })
 }
 
 // switchesToDiscovery first ignores the finding, to prove that /admin then refuses, and then applies the printed fix.
-func (b exposureBed) switchesToDiscovery() {
+func (b exposedApps) switchesToDiscovery() {
 	const (
 		finding = "the router admin of vault on node a uses the middleware sso of gatekeeper on node a"
 		fix     = "copy the labels traefik.http.middlewares.sso.* from gatekeeper on node a to vault"
@@ -171,7 +170,7 @@ func (b exposureBed) switchesToDiscovery() {
 }
 
 // announcesPhotos tries each command that would publish the app at home, and lets only the last command proceed.
-func (b exposureBed) announcesPhotos() {
+func (b exposedApps) announcesPhotos() {
 	b.home.docker("create", "--name", "sidecar", "--network", "container:photos", testx.BusyboxName, "true")
 	const announcement = "make them public: photos, sidecar."
 	for _, command := range []string{"stellar docker connect proxy_net", "stellar compose up -d"} {
@@ -190,7 +189,7 @@ func (b exposureBed) announcesPhotos() {
 
 // restartsWithoutAgent restarts the public app twice while the agent does not run. Traefik must reach the app by its old
 // route and by name.
-func (b exposureBed) restartsWithoutAgent() {
+func (b exposedApps) restartsWithoutAgent() {
 	b.server.says("/", "docker stop vault diary && docker start vault && docker start diary", 0) // The app gets the lowest free address.
 	b.keepsLogin()
 	_ = b.server.stopAgent(syscall.SIGTERM) // The error only reports the signal.
@@ -206,7 +205,7 @@ func (b exposureBed) restartsWithoutAgent() {
 }
 
 // swapsAddressesWithoutAgent gives the public app's Docker address to the private app while the agent does not run.
-func (b exposureBed) swapsAddressesWithoutAgent() {
+func (b exposedApps) swapsAddressesWithoutAgent() {
 	addressOf := func(name string) string {
 		return b.server.docker("inspect", "--format", "{{.NetworkSettings.Networks.proxy_net.IPAddress}}", name)
 	}
@@ -228,7 +227,7 @@ func (b exposureBed) swapsAddressesWithoutAgent() {
 	}
 }
 
-func (b exposureBed) survivesOutages() {
+func (b exposedApps) survivesOutages() {
 	marks := func(want ...string) {
 		b.server.eventually("the socket marks the unreachable containers", func() error {
 			out, err := b.at(b.server, "ps", "--filter", "label=stellar.io/unreachable=true", "--format", "{{.Names}}")
@@ -244,32 +243,4 @@ func (b exposureBed) survivesOutages() {
 	b.home.powerOnWithDocker(true)
 	marks()
 	b.serves(photosURL, "photos")
-}
-
-// TestEndedDiscoveryIsReported checks that `up` and `check` warn after `network rm` has ended a network's discovery, and that
-// both printed commands end the warning.
-func TestEndedDiscoveryIsReported(t *testing.T) {
-	t.Parallel()
-	const warning = "discovery of network shop-default ended"
-	b := newDiscoveryBed(t)
-	shop := b.home.project("shop", composeServer+"name: shop\nservices: {web: {<<: *server}}\n")
-	checkWarns := func(want bool) {
-		b.home.eventually(fmt.Sprint("check warns: ", want), func() error {
-			if out := b.home.checkOutput(); strings.Contains(out, warning) != want {
-				return errors.New(out)
-			}
-			return nil
-		})
-	}
-	shop.compose("up", "-d")
-	b.server.cli("network", "set", "shop-default", "--discovery")
-	for _, fix := range []string{"stellar network set shop-default --discovery", "stellar network set shop-default --discovery=false"} {
-		shop.compose("down")
-		b.server.cli("network", "rm", "--yes", "shop-default")
-		b.home.says(shop.path, "stellar compose up -d", 0, warning, "`"+fix+"`")
-		checkWarns(true)
-		b.server.says("/", fix, 0)
-		checkWarns(false)
-	}
-	b.server.says("/", "! stellar network inspect shop-default | grep Discovery", 0)
 }

@@ -60,7 +60,7 @@ const (
 // requests to labelled containers on a machine behind a NAT.
 func TestDiscoveryWithTraefik(t *testing.T) {
 	t.Parallel()
-	b := newDiscoveryBed(t)
+	b := newDiscoveryPair(t)
 	b.server.installFirewalls().sh("ufw allow 9640; ufw --force enable")
 	if mount := filepath.Dir(b.server.discoverySocket("public")) + ":/run/discovery:ro"; !strings.Contains(b.created.stderr, mount) {
 		t.Errorf("network create does not print the mount %s: %v", mount, b.created)
@@ -96,7 +96,7 @@ func TestDiscoveryWithTraefik(t *testing.T) {
 }
 
 // startWiki starts the wiki project of examples/traefik on m. The wiki answers HTTP requests with the given text.
-func (b *discoveryBed) startWiki(m *node, text string) *composeDir {
+func (b *discoveryPair) startWiki(m *node, text string) *composeDir {
 	file := strings.Replace(traefikExample(b.t, "wiki/compose.yaml"), "image: docker.io/library/nginx:alpine", "<<: *server\n    environment: [WHO]", 1)
 	wiki := m.project("wiki", composeServer+file)
 	wiki.write(".env", "WHO="+text+"\n")
@@ -106,7 +106,7 @@ func (b *discoveryBed) startWiki(m *node, text string) *composeDir {
 
 // restartAgents stops both agents, and starts them again one at a time, the server first. After each start, Traefik
 // must route requests to a new container. This proves that Traefik has reread the container list.
-func (b *discoveryBed) restartAgents() {
+func (b *discoveryPair) restartAgents() {
 	_ = b.home.stopAgent(syscall.SIGKILL) // The error only reports that the agent was killed.
 	if err := b.server.stopAgent(syscall.SIGTERM); err != nil {
 		b.t.Fatal(err)
@@ -120,7 +120,7 @@ func (b *discoveryBed) restartAgents() {
 	}
 }
 
-func (b *discoveryBed) leavesOutLargeLabels() {
+func (b *discoveryPair) leavesOutLargeLabels() {
 	b.home.docker("create", "--name", "bulky", "--network", "public", "-l", "note="+strings.Repeat(passwordHash, 3000), testx.BusyboxName, "true")
 	b.server.eventually("check names the container", func() error {
 		if out := b.server.checkOutput(); !strings.Contains(out, "node b leaves out bulky") || strings.Contains(out, passwordHash) {
@@ -135,7 +135,7 @@ func (b *discoveryBed) leavesOutLargeLabels() {
 
 // switchesOffAndOn checks that disabling discovery deletes the sockets and the saved reports. It then enables discovery
 // again, and checks that Traefik finds the new socket without a restart.
-func (b *discoveryBed) switchesOffAndOn() {
+func (b *discoveryPair) switchesOffAndOn() {
 	b.server.cli("network", "set", "public", "--discovery=false")
 	for _, n := range []*node{b.server, b.home} {
 		for _, path := range []string{n.discoverySocket("public"), filepath.Join(n.dir, "data", "discovery.json")} {

@@ -2,22 +2,25 @@ package integration
 
 import (
 	"errors"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 )
 
-// adoptionBed is a machine whose projects run on plain Docker before Stellar takes them over.
-type adoptionBed struct {
+// proxiedDocker is a cluster of one machine, whose agent reaches dockerd through a proxy that the test controls.
+type proxiedDocker struct {
 	*node
 	proxy dockerProxy
 }
 
-func newAdoptionBed(t *testing.T, packages string) *adoptionBed {
-	b := &adoptionBed{}
+func newProxiedDocker(t *testing.T, packages string) *proxiedDocker {
+	b := &proxiedDocker{}
 	b.node = newLab(t).newNode(nodeOptions{docker: packages, prepareDocker: b.proxy.serve}).atPublic(1)
 	b.initCluster()
 	return b
@@ -26,14 +29,14 @@ func newAdoptionBed(t *testing.T, packages string) *adoptionBed {
 // TestDockerAdoption covers the ways in which the first `stellar compose` could harm a running project.
 func TestDockerAdoption(t *testing.T) {
 	t.Parallel()
-	b := newAdoptionBed(t, debianDocker)
+	b := newProxiedDocker(t, debianDocker)
 	wantOutput(t, b.checkWithoutDockerd(), 0) // Docker is merely installed.
 	b.doesNoHarm()
 	b.runsDeployScript()
 	b.checkFailsWithoutDockerd()
 }
 
-func (b *adoptionBed) doesNoHarm() {
+func (b *proxiedDocker) doesNoHarm() {
 	b.downKeepsExternalNetwork()
 	b.sudoKeepsMounts()
 	b.sudoWarnsOfNewMount()
@@ -41,12 +44,6 @@ func (b *adoptionBed) doesNoHarm() {
 	b.hangupChangesNothing()
 	b.newSettingsNeedConsent()
 	b.keepsDenyRule()
-}
-
-// startTimes returns the name and start time of each running container. Tests compare two results to detect restarts.
-func (b *node) startTimes() string {
-	b.t.Helper()
-	return b.docker(append([]string{"inspect", "--format", "{{.Name}} {{.State.StartedAt}}"}, strings.Fields(b.docker("ps", "--quiet"))...)...)
 }
 
 // wantOutput checks a command's exit code, and that it has printed each text.
@@ -68,7 +65,7 @@ func (d *composeDir) with(env []string, program string, args ...string) composeR
 	return d.outputAgreeing(cmd)
 }
 
-func (b *adoptionBed) downKeepsExternalNetwork() {
+func (b *proxiedDocker) downKeepsExternalNetwork() {
 	b.docker("network", "create", "--label", "owner=me", "proxy_net")
 	settings := func() string {
 		return b.docker("network", "inspect", "--format", "{{.Labels}} {{.IPAM.Config}}", "proxy_net")
@@ -88,7 +85,7 @@ func (b *adoptionBed) downKeepsExternalNetwork() {
 	}
 }
 
-func (b *adoptionBed) sudoKeepsMounts() {
+func (b *proxiedDocker) sudoKeepsMounts() {
 	home, rootHome := b.t.TempDir(), b.t.TempDir()
 	project := b.project("mounts", composeServer+`services:
   app: {<<: *server, volumes: ["~/data:/data", "${MEDIA:-./media}:/media", "cache:/cache", "${LOGS}:/logs"]}
@@ -121,7 +118,7 @@ volumes: {cache: {name: "cache-${USER}"}}`)
 	wantOutput(b.t, project.with(root, binary, "compose", "up", "-d"), 0)
 }
 
-func (b *adoptionBed) sudoWarnsOfNewMount() {
+func (b *proxiedDocker) sudoWarnsOfNewMount() {
 	rootHome := b.t.TempDir()
 	sudo := []string{"HOME=" + rootHome, "SUDO_USER=ann"}
 	const file = composeServer + `services: {app: {<<: *server, volumes: ["~/data:/data"], secrets: [key], configs: [motd]}}
@@ -135,7 +132,7 @@ configs: {motd: {file: ./compose.yaml}}`
 	}
 }
 
-func (b *adoptionBed) overrideIsHarmless() {
+func (b *proxiedDocker) overrideIsHarmless() {
 	project := b.project("saved", composeServer+"services: {app: {<<: *server}}")
 	project.plain("up", "-d")
 	before := b.startTimes()
@@ -158,7 +155,7 @@ func (b *adoptionBed) overrideIsHarmless() {
 }
 
 // newSettingsNeedConsent changes the settings of a managed network, which is the only reason for `up` to replace a network.
-func (b *adoptionBed) newSettingsNeedConsent() {
+func (b *proxiedDocker) newSettingsNeedConsent() {
 	const file = composeServer + "services: {app: {<<: *server}}\n"
 	project := b.project("changed", file)
 	project.compose("up", "-d")
@@ -180,7 +177,7 @@ func (b *adoptionBed) newSettingsNeedConsent() {
 
 // keepsDenyRule keeps a project away from a device with a rule for Docker's addresses. The rule must hold after the first
 // `stellar compose up`, for a running project, for a project that was down, and for a new project.
-func (b *adoptionBed) keepsDenyRule() {
+func (b *proxiedDocker) keepsDenyRule() {
 	const file, device = composeServer + "services: {app: {<<: *server}}", "192.0.2.254"
 	reachesDevice := func(project string) bool {
 		_, err := b.daemon.do("exec", project+"-app-1", "ping", "-c1", "-W1", device)
@@ -223,7 +220,7 @@ func (b *adoptionBed) keepsDenyRule() {
 }
 
 // hangupChangesNothing closes the output of `up -d` and sends SIGHUP, as a dropped SSH connection does. The command must still complete.
-func (b *adoptionBed) hangupChangesNothing() {
+func (b *proxiedDocker) hangupChangesNothing() {
 	project := b.project("hangup", composeServer+"services: {db: {<<: *server}, app: {<<: *server}}")
 	cmd := project.composeCommand("up", "-d")
 	output, err := cmd.StderrPipe()
@@ -252,4 +249,46 @@ func (b *adoptionBed) hangupChangesNothing() {
 		b.t.Fatal(err)
 	}
 	b.docker("exec", "hangup-app-1", "ping", "-c1", "db")
+}
+
+// checkWithoutDockerd stops dockerd, runs `stellar check`, and starts dockerd again. Meanwhile Docker's socket accepts
+// connections, as under systemd, where each connection would start dockerd.
+func (b *proxiedDocker) checkWithoutDockerd() composeResult {
+	b.t.Helper()
+	b.daemon.stop(syscall.SIGTERM)
+	defer b.daemon.start(b.node)
+	if err := os.RemoveAll(b.daemon.socket()); err != nil {
+		b.t.Fatal(err)
+	}
+	listener, err := net.Listen("unix", b.daemon.socket())
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	var connections atomic.Int64
+	var accepting sync.WaitGroup
+	accepting.Go(func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			connections.Add(1)
+			_ = conn.Close() // Nothing was written.
+		}
+	})
+	cmd := b.command("/", binary, "check", "-o", "json")
+	cmd.Env = append(cmd.Env, "DOCKER_HOST=unix://"+b.daemon.socket())
+	result := b.output(cmd)
+	if err := listener.Close(); err != nil {
+		b.t.Error(err)
+	}
+	accepting.Wait()
+	if connections.Load() > 0 {
+		b.t.Errorf("check has connected to the socket of the stopped dockerd: %v", result)
+	}
+	return result
+}
+
+// checkFailsWithoutDockerd expects a machine with a managed and a connected network of earlier steps.
+func (b *proxiedDocker) checkFailsWithoutDockerd() {
+	wantOutput(b.t, b.checkWithoutDockerd(), 5, `"docker-down"`, "hangup_default", "saved_default")
+	if out := b.checkOutput(); strings.Contains(out, "dockerd does not run") {
+		b.t.Errorf("the finding remains although dockerd runs:\n%s", out)
+	}
 }

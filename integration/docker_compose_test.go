@@ -19,7 +19,7 @@ services:
     <<: *server
     environment: {WHO: "${WHO:-web}"}
     ports: ["8080:80"]
-    healthcheck: {test: [CMD, "true"], interval: 200ms}
+    healthcheck: {test: [CMD, "true"], interval: 1h, start_period: 1h, start_interval: 200ms}
   built:
     build: .
     stop_signal: SIGKILL

@@ -41,8 +41,8 @@ exec sleep infinity
 // network, and that a disconnect leaves nothing in their containers.
 func TestConnectedAddresses(t *testing.T) {
 	t.Parallel()
-	h := newDockerHosts(t, newDocker)
-	server, home := h.server, h.home
+	h := newMachinePair(t, nodeOptions{docker: newDocker, images: []testx.Image{testx.MustProbe(t)}})
+	server, home, client := h.server, h.home, h.in.newVisitor(77)
 	image := imageWith(t, socatImage, "socat", "nft")
 	image = withFile(withFile(withFile(image, "bin/servers", boundServers), "bin/answer", answerScript), "bin/firewall", onLinkFirewall)
 	for _, b := range []*node{server, home} {
@@ -66,11 +66,11 @@ func TestConnectedAddresses(t *testing.T) {
 	h.reachesBoundServers("db")
 	server.cli("port", "add", "7000", "web")
 	server.cli("port", "add", "7000-7001/udp", "web")
-	h.client.gets("tcp", "192.0.2.1:7000", "web 7000")
-	h.client.gets("udp", "192.0.2.1:7000", "web 7000")
-	h.client.gets("udp", "192.0.2.1:7001", "web 7001")
+	client.gets("tcp", "192.0.2.1:7000", "web 7000")
+	client.gets("udp", "192.0.2.1:7000", "web 7000")
+	client.gets("udp", "192.0.2.1:7001", "web 7001")
 	h.checkFindsContainerFilters()
-	for _, to := range []string{"web:7000", "db:7000", h.client.address} {
+	for _, to := range []string{"web:7000", "db:7000", client.address} {
 		if out := server.cli("trace", "app", to); !strings.Contains(out, "OK: none of") {
 			t.Errorf("trace app %s:\n%s", to, out)
 		}
@@ -86,7 +86,7 @@ func TestConnectedAddresses(t *testing.T) {
 }
 
 // reachesBoundServers checks the connections from and to a container at home that runs boundServers.
-func (h *dockerHosts) reachesBoundServers(name string) {
+func (h *machinePair) reachesBoundServers(name string) {
 	lease := h.home.endpointsOf(name)[0].Address.String()
 	h.server.prints("shell", "socat -u TCP4:"+name+":7000 -", name+" 7000")
 	h.server.prints("shell", "echo | socat -t 1 - UDP4:"+name+":7000", name+" 7000")
@@ -112,7 +112,7 @@ func (h *dockerHosts) reachesBoundServers(name string) {
 }
 
 // checkFindsContainerFilters expects findings about the container vpn and about a lost table, and applies their fixes.
-func (h *dockerHosts) checkFindsContainerFilters() {
+func (h *machinePair) checkFindsContainerFilters() {
 	home := h.home
 	home.inNamespaceOf("web", "nft delete table ip stellar-link-ethstellar0")
 	out := home.checkOutput()

@@ -11,27 +11,6 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// dockerHosts is a test setup with two Docker machines and a client on the internet. The server has a public address,
-// and the home machine is behind a NAT.
-type dockerHosts struct {
-	t            *testing.T
-	server, home *node
-	client       visitor
-}
-
-// newDockerHosts starts both machines and joins them into a cluster. The last argument selects the Docker version.
-func newDockerHosts(t *testing.T, packages string) *dockerHosts {
-	in, images := newLab(t), nodeOptions{docker: packages, images: []testx.Image{testx.MustProbe(t)}}
-	h := &dockerHosts{t: t}
-	h.server = in.newNode(images).atPublic(1)
-	h.home = in.newNode(images).atSite(in.newSite(10), 12)
-	h.client = in.newVisitor(77)
-	h.server.initCluster()
-	h.home.startAgent()
-	h.home.joinAt(h.server, "192.0.2.1")
-	return h
-}
-
 const guardedProject = composeServer + `name: shop
 services:
   web: {<<: *server, environment: {WHO: web}, networks: [front], restart: always}
@@ -49,8 +28,8 @@ func TestUfwDockerRules(t *testing.T) {
 }
 
 func ufwDockerRules(t *testing.T, packages string) {
-	h := newDockerHosts(t, packages)
-	server, home := h.server, h.home
+	h := newMachinePair(t, nodeOptions{docker: packages, images: []testx.Image{testx.MustProbe(t)}})
+	server, home, client := h.server, h.home, h.in.newVisitor(77)
 	shells := map[string]*firewalls{}
 	for _, b := range []*node{server, home} {
 		shells[b.name] = b.installFirewalls()
@@ -76,10 +55,10 @@ func ufwDockerRules(t *testing.T, packages string) {
 
 	server.cli("port", "add", "7000", "game")
 	server.cli("port", "add", "7000-7001/udp", "game")
-	h.client.getsNothing("tcp", "192.0.2.1:7000")
+	client.getsNothing("tcp", "192.0.2.1:7000")
 	h.openPortsAsListed(shells)
-	h.client.gets("tcp", "192.0.2.1:7000", "game 7000")
-	h.client.gets("udp", "192.0.2.1:7001", "game 7001")
+	client.gets("tcp", "192.0.2.1:7000", "game 7000")
+	client.gets("udp", "192.0.2.1:7001", "game 7001")
 
 	ufw.sh("ufw reload")
 	connected()
@@ -88,7 +67,7 @@ func ufwDockerRules(t *testing.T, packages string) {
 	server.daemon.stop(syscall.SIGTERM)
 	server.daemon.start(server)
 	connected()
-	h.client.gets("tcp", "192.0.2.1:7000", "game 7000")
+	client.gets("tcp", "192.0.2.1:7000", "game 7000")
 	server.awaitNoFindings()
 	home.awaitNoFindings()
 
@@ -100,7 +79,7 @@ func ufwDockerRules(t *testing.T, packages string) {
 
 // openPortsAsListed opens two forwarded ports in the nodes' firewalls. It runs the ufw commands suggested by
 // `stellar port ls` until both ports are listed as ok.
-func (h *dockerHosts) openPortsAsListed(shells map[string]*firewalls) {
+func (h *machinePair) openPortsAsListed(shells map[string]*firewalls) {
 	fix := regexp.MustCompile(`fix: on node (\S+): (?:sudo )?(ufw .*)`)
 	fixed := map[string]int{}
 	h.server.eventually("no port has a problem", func() error {
@@ -128,11 +107,11 @@ func TestForwardedPortWithDockerNetworks(t *testing.T) {
 }
 
 func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
-	h := newDockerHosts(t, packages)
-	server, home := h.server, h.home
+	h := newMachinePair(t, nodeOptions{docker: packages, images: []testx.Image{testx.MustProbe(t)}})
+	server, home, client := h.server, h.home, h.in.newVisitor(77)
 	server.cli("network", "create", "proxy", "--docker")
 	for _, b := range []*node{server, home} {
-		b.eventually("Docker has the network", func() error { _, err := b.daemon.do("network", "inspect", "proxy"); return err })
+		b.awaitDockerNetwork("proxy")
 		b.docker("network", "create", "aaa") // Docker gives the default route to the network whose name sorts first
 	}
 	home.docker("network", "create", "-d", "macvlan", "--subnet", "192.168.1.0/24", "--ip-range", "192.168.1.192/28", "-o", "parent=eth0", "lan")
@@ -150,20 +129,20 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 	}
 	gateway := home.docker("inspect", "-f", "{{.NetworkSettings.Networks.proxy.Gateway}}", "inside")
 	for name, port := range ports {
-		client := h.client
+		seenAs := client
 		// The macvlan container sees the gateway's address instead of the client's address. Stellar rewrites the source
 		// address so that replies return through the host. Otherwise they would go straight to the LAN's router.
 		if name == "macvlan" {
-			client.address = gateway
+			seenAs.address = gateway
 		}
 		for _, protocol := range []string{"tcp", "udp"} {
-			client.gets(protocol, "192.0.2.1:"+port, name+" 7000")
+			seenAs.gets(protocol, "192.0.2.1:"+port, name+" 7000")
 		}
 	}
 	server.awaitNoFindings()
 	home.awaitNoFindings()
 
-	lost := h.client.keepsAsking("192.0.2.1:" + ports["beside"])
+	lost := client.keepsAsking("192.0.2.1:" + ports["beside"])
 	_ = home.stopAgent(syscall.SIGKILL) // The error only reports that the agent was killed.
 	home.startAgent()
 	home.awaitReady()
@@ -177,13 +156,13 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 			t.Fatal(err)
 		}
 	}
-	h.client.gets("tcp", "192.0.2.1:"+ports["beside"], "beside 7000")
+	client.gets("tcp", "192.0.2.1:"+ports["beside"], "beside 7000")
 	home.giveAddressAway("inside", "proxy")
 	home.giveAddressAway("beside", "aaa")
 	server.giveAddressAway("local", "aaa")
 	for _, name := range []string{"inside", "beside", "local"} {
-		h.client.getsNothing("tcp", "192.0.2.1:"+ports[name])
-		h.client.getsNothing("udp", "192.0.2.1:"+ports[name])
+		client.getsNothing("tcp", "192.0.2.1:"+ports[name])
+		client.getsNothing("udp", "192.0.2.1:"+ports[name])
 	}
 	visitor{t, server.host, ""}.getsNothing("tcp", "127.0.0.1:"+ports["local"])
 
@@ -192,7 +171,7 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 		b.docker("start", name)
 	}
 	for _, name := range []string{"local", "beside"} {
-		h.client.gets("udp", "192.0.2.1:"+ports[name], name+" 7000")
+		client.gets("udp", "192.0.2.1:"+ports[name], name+" 7000")
 	}
 }
 

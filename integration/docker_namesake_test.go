@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -14,10 +15,15 @@ import (
 // databaseImage is busybox with a volume that only the image declares, as most databases' images have.
 const databaseImage = "docker.io/stellar/database:test"
 
-func newDatabaseImage(t *testing.T) testx.Image {
+// newMeshPair starts two machines that have databaseImage and the managed network mesh.
+func newMeshPair(t *testing.T) *machinePair {
 	image := testx.MustBusybox(t)
 	image.Name, image.Volumes = databaseImage, map[string]struct{}{"/data": {}}
-	return image
+	p := newMachinePair(t, nodeOptions{docker: newDocker, images: []testx.Image{image}})
+	p.server.cli("network", "create", "mesh", "--docker")
+	p.server.awaitDockerNetwork("mesh")
+	p.home.awaitDockerNetwork("mesh")
+	return p
 }
 
 // stack writes a project whose database answers with the machine's name. If network is not empty, the project uses only
@@ -34,8 +40,7 @@ func (b *node) stack(name, network string) *composeDir {
 // of them, and plain `docker compose` the other.
 func TestJoinStartsNoSecondDatabase(t *testing.T) {
 	t.Parallel()
-	p := newPlainDockerPair(t, newDocker, []testx.Image{newDatabaseImage(t)})
-	p.createMesh()
+	p := newMeshPair(t)
 	p.home.stack("shop", "").compose("up", "-d")
 	p.home.stack("wiki", "mesh").plain("up", "-d")
 	for name, network := range map[string]string{"shop": "", "wiki": "mesh"} {
@@ -54,12 +59,10 @@ func TestJoinStartsNoSecondDatabase(t *testing.T) {
 }
 
 // TestProjectsOfOneNameStayApart runs unrelated projects of one name on two machines: shop in a managed network, and blog
-// in a Docker network that `up` connects. A third machine then runs its own shop, after the other two have joined theirs.
+// in a Docker network that `up` connects.
 func TestProjectsOfOneNameStayApart(t *testing.T) {
 	t.Parallel()
-	images := []testx.Image{newDatabaseImage(t)}
-	p := newPlainDockerPair(t, newDocker, images)
-	p.createMesh()
+	p := newMeshPair(t)
 	machines, shop := []*node{p.server, p.home}, map[*node]*composeDir{}
 	for _, m := range machines {
 		shop[m] = m.stack("shop", "mesh")
@@ -85,7 +88,7 @@ func TestProjectsOfOneNameStayApart(t *testing.T) {
 	p.home.powerOnWithDocker(true)
 	p.server.startsServer("marker", "--network", "mesh")
 	p.home.fetches("shop-app-1", "marker", "marker@"+p.server.name)
-	p.home.fetchesNothing("db", "shop-app-1")
+	p.home.fetchesNothing("shop-app-1", "db")
 	p.home.docker("start", "shop-db-1")
 	p.server.awaitName("shop-db-1", p.home.name)
 
@@ -94,47 +97,20 @@ func TestProjectsOfOneNameStayApart(t *testing.T) {
 	shop[p.server].compose("down", "db")
 	shop[p.server].compose("up", "-d", "--join")
 	p.server.fetches("shop-app-1", "db", p.home.name)
-
-	t.Log("a third machine")
-	third := p.in.newNode(nodeOptions{docker: debianDocker, images: images}).atSite(p.site, 13)
-	third.startAgent()
-	third.joinAt(p.server, "192.0.2.1")
-	third.awaitDockerNetwork("mesh")
-	third.stack("shop", "mesh").plain("up", "-d")
-	for _, m := range machines {
-		m.awaitName("shop-db-1", third.name)
-		m.fetches("shop-app-1", "db", p.home.name)
-	}
-	third.fetches("shop-app-1", "db", third.name)
-	wantOutput(t, third.stack("shop", "mesh").try("up", "-d"), 0, "stay apart")
 }
 
 // keepsApart checks that the app of a project reaches only its own machine's database, even while that is stopped.
-func (p *plainDockerPair) keepsApart(project string) {
+func (p *machinePair) keepsApart(project string) {
 	p.t.Helper()
 	app, db := project+"-app-1", project+"-db-1"
 	for m, other := range map[*node]*node{p.server: p.home, p.home: p.server} {
 		m.awaitName(db, m.name, other.name)
 		m.fetches(app, "db", m.name)
 		m.docker("stop", db)
-		m.fetchesNothing("db", app)
-		m.fetchesNothing(db, app)
+		m.fetchesNothing(app, "db", db)
 		m.docker("start", db)
 		m.fetches(app, db, m.name)
 	}
-}
-
-// createMesh creates the managed network mesh on both machines.
-func (p *plainDockerPair) createMesh() {
-	p.t.Helper()
-	p.server.says("/", "stellar network create mesh --docker", 0)
-	p.server.awaitDockerNetwork("mesh")
-	p.home.awaitDockerNetwork("mesh")
-}
-
-func (b *node) awaitDockerNetwork(name string) {
-	b.t.Helper()
-	b.eventually("Docker has the network "+name, func() error { _, err := b.daemon.do("network", "inspect", name); return err })
 }
 
 // awaitName waits until this machine's DNS server has a name, for each of the given nodes.
@@ -157,4 +133,97 @@ func (b *node) awaitName(name string, nodes ...string) {
 		}
 		return nil
 	})
+}
+
+// TestConnectedNamesKeepTheirMeaning connects the network apps on two hosts. At home, panel runs, wiki is stopped, and db
+// is in a network outside the cluster. The server runs all three in apps.
+func TestConnectedNamesKeepTheirMeaning(t *testing.T) {
+	t.Parallel()
+	p := newMachinePair(t, nodeOptions{docker: newDocker})
+	server, home := p.server, p.home
+	p.connectSameNames()
+	p.keepsNames()
+	home.findsExactly("--all-nodes")
+
+	t.Log("without the agent")
+	if err := home.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	p.keepsNames()
+	home.docker("stop", "panel")
+	home.fetchesNothing("proxy", "panel")
+	home.docker("start", "panel")
+	home.startAgent()
+	p.keepsNames()
+
+	t.Log("a reboot")
+	home.powerOff()
+	home.powerOnWithDocker(true)
+	p.keepsNames()
+
+	t.Log("a removal, as in a recreation")
+	home.docker("rm", "--force", "panel", "db")
+	home.startsServer("later", "--network", "apps") // Once its name is known, the removals are too.
+	server.fetches("proxy", "later", "later@"+home.name)
+	home.fetchesNothing("proxy", "panel", "db")
+}
+
+func (p *machinePair) connectSameNames() {
+	p.server.docker("network", "create", "apps")
+	for _, name := range []string{"proxy", "panel", "wiki", "db", "blog"} {
+		p.server.startsServer(name, "--network", "apps")
+	}
+	p.home.docker("network", "create", "apps")
+	p.home.docker("network", "create", "private")
+	for _, name := range []string{"proxy", "panel", "wiki"} {
+		p.home.startsServer(name, "--network", "apps")
+	}
+	p.home.startsServer("db", "--network", "private")
+	p.home.docker("network", "connect", "private", "proxy")
+	p.home.docker("stop", "wiki")
+	p.home.stellarDocker("connect", "apps")
+	p.server.stellarDocker("connect", "apps", "--yes")
+}
+
+func (p *machinePair) keepsNames() {
+	p.t.Helper()
+	server, home := p.server, p.home
+	home.fetches("proxy", "blog", "blog@"+server.name)
+	home.fetches("proxy", "db.apps", "db@"+server.name)
+	home.fetches("proxy", "db", "db@"+home.name)
+	for _, name := range []string{"panel", "panel.apps", "panel.apps.stellar.internal"} {
+		home.fetches("proxy", name, "panel@"+home.name)
+		server.fetches("proxy", name, "panel@"+server.name)
+	}
+	home.fetchesNothing("proxy", "wiki", "wiki.apps", "wiki.apps.stellar.internal")
+}
+
+// startsServer starts a Docker container that answers with NAME@MACHINE.
+func (b *node) startsServer(name string, flags ...string) {
+	b.t.Helper()
+	args := append([]string{"run", "-d", "--name", name, "--restart", "unless-stopped", "--stop-signal", "SIGKILL"}, flags...)
+	b.docker(append(args, testx.BusyboxName, "sh", "-c", "echo "+name+"@"+b.name+" >/tmp/index.html; exec httpd -f -h /tmp")...)
+}
+
+// fetches waits until a Docker container gets an answer from a host. Several requests must then all get the wanted page.
+func (b *node) fetches(container, host, want string) {
+	b.t.Helper()
+	var pages string
+	b.eventually(container+" reaches "+host, func() (err error) {
+		pages, err = b.daemon.do("exec", container, "sh", "-ec", "for i in 1 2 3 4 5 6; do timeout 5 wget -qO- http://"+host+"/; done >/tmp/pages; sort -u /tmp/pages")
+		return err
+	})
+	if pages != want {
+		b.t.Errorf("for %s on %s, %s leads to %q, want %q", container, b.name, host, pages, want)
+	}
+}
+
+// fetchesNothing checks that a running Docker container gets an answer from none of the hosts.
+func (b *node) fetchesNothing(container string, hosts ...string) {
+	b.t.Helper()
+	for _, host := range hosts {
+		if page := b.docker("exec", container, "sh", "-c", "timeout 2 wget -qO- http://"+host+"/; true"); page != "" {
+			b.t.Errorf("for %s on %s, %s leads to %s", container, b.name, host, page)
+		}
+	}
 }

@@ -23,7 +23,7 @@ services:
     networks: {front: {aliases: [api]}, back: {}}
     depends_on: {db: {condition: service_started}}
     volumes: ["${MUSL:-/dev/null}:/bin/musl:ro"]
-    healthcheck: {test: [CMD, test, "!", -e, /tmp/sick], interval: 300ms, retries: 1}
+    healthcheck: {test: [CMD, test, "!", -e, /tmp/sick], interval: 1s, retries: 1}
   db:
     <<: *server
     environment: {WHO: db}
@@ -39,9 +39,7 @@ volumes: {data: {}}
 func TestComposeWithDocker(t *testing.T) {
 	t.Parallel()
 	b := newLab(t).newNode(nodeOptions{docker: debianDocker}).atPublic(1)
-	b.startAgent()
-	b.cli("cluster", "init", "--network", "auto")
-	b.awaitReady()
+	b.initCluster()
 	d := b.project("shop", composeServer+"services: {web: {<<: *server, depends_on: [db]}, db: {<<: *server, environment: {WHO: db}}}")
 	if r := d.compose("up", "-d"); strings.Contains(r.stderr, "warning:") {
 		t.Errorf("up: %v", r)

@@ -31,15 +31,10 @@ networks:
 // unreachable from other Docker networks, including the default bridge.
 func TestDockerProxyRange(t *testing.T) {
 	t.Parallel()
-	for _, network := range []string{"proxy", "proxy_net"} {
-		t.Run(network, func(t *testing.T) { keepDockerRange(t, network) })
-	}
-}
-
-func keepDockerRange(t *testing.T, network string) {
-	p := newDockerPair(t, "")
-	server, home := p.server, p.home
-	home.joinAt(server, "192.0.2.1")
+	const network = "proxy_net"
+	server, home, _ := newLab(t).startServerAndHome(nodeOptions{docker: debianDocker})
+	ufw := server.installFirewalls()
+	ufw.sh("ufw allow 9640; ufw --force enable")
 	for _, b := range []*node{server, home} {
 		b.docker("network", "create", network)
 		b.docker("network", "create", "ordinary")
@@ -52,12 +47,12 @@ func keepDockerRange(t *testing.T, network string) {
 		project.plain("up", "-d")
 	}
 	server.serveOnHost("7070")
-	p.ufw.sh("ufw allow from 172.16.0.0/12 to any port 7070")
+	ufw.sh("ufw allow from 172.16.0.0/12 to any port 7070")
 
 	prediction := edge.compose("up", "-d", "--dry-run")
 	t.Log(prediction)
 	wantOutput(t, prediction, 0, "would be connected in place", "variable TRUSTED of the service edge")
-	bare := server.project("bare", oneService)
+	bare := server.project("bare", composeServer+"services: {app: {<<: *server}}")
 	wantOutput(t, bare.try("up", "-d", "--dry-run"), 0, "`ufw allow from 172.16.0.0/12 to any port 7070`")
 	offer := regexp.MustCompile(`stellar (network create .*)`).FindStringSubmatch(prediction.stderr)
 	if offer == nil {

@@ -18,45 +18,11 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestDockerAdoptionWithNewDocker is TestDockerAdoption on Docker 28, whose daemon.json can enable IPv6 for all new networks.
-func TestDockerAdoptionWithNewDocker(t *testing.T) {
-	t.Parallel()
-	b := newAdoptionBed(t, newDocker)
-	b.doesNoHarm()
-	restartWith := func(settings string) {
-		b.daemon.stop(syscall.SIGTERM)
-		b.daemon.configure(settings)
-		b.daemon.start(b.node)
-	}
-	restartWith(`{"default-network-opts": {"bridge": {"com.docker.network.enable_ipv6": "true"}}}`)
-	const file = composeServer + "services: {app: {<<: *server}}\n"
-	running, fresh := b.project("running", file), b.project("unborn", file)
-	running.plain("up", "-d")
-	wantOutput(t, running.try("up", "-d"), 0, "is connected in place, because it already exists")
-	wantOutput(t, fresh.try("up", "-d"), 0, "is connected in place", "IPv6")
-	for _, name := range []string{"running", "unborn"} {
-		if out := b.docker("exec", name+"-app-1", "ip", "-6", "route"); !strings.Contains(out, "default") {
-			t.Errorf("project %s has lost IPv6: %s", name, out)
-		}
-	}
-	b.project("four", file+"networks: {default: {enable_ipv6: false}}").compose("up", "-d")
-	if !b.isManaged("four_default") {
-		t.Error("a network with enable_ipv6: false is not managed")
-	}
-	restartWith("{}")
-	fresh.plain("down")
-	wantOutput(t, fresh.with(nil, binary, "docker", "disconnect", "--yes", "unborn_default"), 0)
-	fresh.compose("up", "-d")
-	if !b.isManaged("unborn_default") {
-		t.Error("up does not evaluate the network again after a change of daemon.json")
-	}
-}
-
 // TestDockerRevertObstacles checks that `stellar docker revert` survives a power failure. It then runs the command against
 // containers that cannot be restarted.
 func TestDockerRevertObstacles(t *testing.T) {
 	t.Parallel()
-	b := newAdoptionBed(t, debianDocker)
+	b := newProxiedDocker(t, debianDocker)
 	project := b.newKilledProject(`"no"`)
 	project.compose("up", "-d")
 	b.powerFailsDuringRevert()
@@ -101,7 +67,7 @@ func TestDockerRevertObstacles(t *testing.T) {
 // restart.
 func TestDockerCreatesNoNetwork(t *testing.T) {
 	t.Parallel()
-	b := newAdoptionBed(t, debianDocker)
+	b := newProxiedDocker(t, debianDocker)
 	b.newKilledProject(`"no"`).compose("up", "-d")
 	b.host.Run(t, "sh", "-ec", "for table in filter nat; do iptables -t $table -F; iptables -t $table -X; done")
 	b.awaitDockerRules(false)
@@ -131,7 +97,7 @@ func TestDockerCreatesNoNetwork(t *testing.T) {
 }
 
 // awaitDockerRules waits until check is content with Docker's own firewall rules, or until it misses them.
-func (b *adoptionBed) awaitDockerRules(content bool) {
+func (b *proxiedDocker) awaitDockerRules(content bool) {
 	b.t.Helper()
 	b.eventually("check evaluates Docker's rules", func() error {
 		r := b.checkReport()
@@ -145,7 +111,7 @@ func (b *adoptionBed) awaitDockerRules(content bool) {
 
 // powerFailsDuringRevert runs `stellar docker revert`. As soon as the agent has stopped a container, it cuts the machine's
 // power. It then boots the machine again.
-func (b *adoptionBed) powerFailsDuringRevert() {
+func (b *proxiedDocker) powerFailsDuringRevert() {
 	release, ended := make(chan struct{}), make(chan composeResult, 1)
 	held, cmd := b.proxy.holdAt(2, true, release), b.command("/", binary, "docker", "revert", "--yes")
 	go func() { ended <- b.output(cmd) }()
@@ -163,74 +129,12 @@ func (b *adoptionBed) powerFailsDuringRevert() {
 	b.powerOnWithDocker(false)
 }
 
-// TestDockerUpgradeAndRevert checks that upgrading two agents from release 28fd888c restarts no container. It then runs
-// `stellar docker revert` in two situations:
-//   - on the home machine, while the Raft leader is down;
-//   - on the server, after `stellar agent reset`.
-func TestDockerUpgradeAndRevert(t *testing.T) {
-	t.Parallel()
-	old := convertingRelease.build(t)
-	p := newDockerPair(t, old)
-	p.home.joinAt(p.server, "192.0.2.1")
-	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)
-	atServer.plain("up", "-d", "web", "db")
-	wantOutput(t, atServer.with(nil, old, "compose", "up", "-d", "web", "db"), 0)
-	wantOutput(t, atHome.with(nil, old, "compose", "up", "-d", "--join", "app"), 0)
-	blog := p.server.project("blog", composeServer+"services: {app: {<<: *server}}")
-	blog.plain("up", "-d")
-	blogSubnet := p.server.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Subnet}}", "blog_default")
-	wantOutput(t, blog.with(nil, old, "compose", "up", "-d"), 0, "in place of "+blogSubnet)
-	for b, project := range map[*node]*composeDir{p.server: atServer, p.home: atHome} {
-		before := b.startTimes()
-		if err := b.stopAgent(syscall.SIGTERM); err != nil {
-			t.Fatal(err)
-		}
-		b.build = ""
-		b.startAgent()
-		b.awaitReady()
-		project.compose("up", "-d")
-		p.home.gets("shop-app-1", map[string]string{"web": "web", "db": "db"})
-		if b.startTimes() != before {
-			t.Fatalf("the upgrade has restarted a container:\n%s\n%s", before, b.startTimes())
-		}
-	}
-
-	// The old command line cannot convert a network through the new agent.
-	wiki := p.server.project("wiki", composeServer+"services: {app: {<<: *server}}")
-	wiki.plain("up", "-d")
-	wantOutput(t, wiki.with(nil, old, "compose", "up", "-d"), 0, "is connected in place")
-
-	otherDaemon := []string{"DOCKER_HOST=unix://" + p.home.daemon.socket()}
-	for _, args := range [][]string{{"compose", "up", "-d"}, {"docker", "revert"}, {"run", "--rm", testx.BusyboxName, "true"}} {
-		wantOutput(t, blog.with(otherDaemon, binary, args...), 2, "another Docker daemon", "rootless")
-	}
-
-	if err := p.server.stopAgent(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	wantOutput(t, p.home.revert(), 0, "shop_back has Docker's defaults", "does not start here: db, web.", filepath.Join(atHome.path, "compose.override.yaml"))
-	atHome.plain("up", "-d")
-	running, internal := p.home.docker("ps", "--format", "{{.Names}}"), p.home.docker("network", "inspect", "--format", "{{.Internal}}", "shop_back")
-	if running != "shop-app-1" || internal != "true" {
-		t.Errorf("the home machine runs %q, and its internal network has internal: %s", running, internal)
-	}
-	atHome.plain("down")
-	wantOutput(t, p.home.revert(), 0, "Project shop has no container here")
-
-	p.server.docker("network", "create", "--subnet", blogSubnet, "squatter")
-	p.server.killDNS()
-	p.server.host.Run(t, binary, append([]string{"agent", "reset", "--yes", "--data-dir", p.server.dir + "/data", "--run-dir", p.server.dir + "/run"}, p.server.flags...)...)
-	p.server.startAgent()
-	wantOutput(t, p.server.revert(), 0, "its original subnet "+blogSubnet+" is taken", "shop_front has its original settings")
-}
-
 // TestDockerRevertOneMachine reverts one machine of a split project. It checks the warnings of `stellar docker revert`
 // without a leader and the finding of `stellar check`. It then reconnects the service as the finding suggests. Finally
 // the machine leaves the cluster, as in docs/guides/uninstall.md.
 func TestDockerRevertOneMachine(t *testing.T) {
 	t.Parallel()
-	p := newDockerPair(t, "")
-	p.home.joinAt(p.server, "192.0.2.1")
+	p := newMachinePair(t, nodeOptions{docker: debianDocker})
 	const file = composeServer + "services: {web: {<<: *server}, app: {<<: *server, environment: {WHO: app}}}\n"
 	atServer, atHome := p.server.project("shop", file), p.home.project("shop", file)
 	atServer.compose("up", "-d", "web")
@@ -272,4 +176,23 @@ func TestDockerRevertOneMachine(t *testing.T) {
 	if list := atHome.with(nil, binary, "service", "ls"); !strings.Contains(list.stdout, "app") || strings.Contains(list.stdout, "web") || list.stderr != "" {
 		t.Errorf("want only the home machine's service, and no warning: %v", list)
 	}
+}
+
+// TestRevertAfterReset reverts a project on a machine whose agent has lost its state. An internal network must stay internal.
+func TestRevertAfterReset(t *testing.T) {
+	t.Parallel()
+	b := newLab(t).newNode(nodeOptions{docker: debianDocker}).atPublic(1)
+	b.initCluster()
+	b.project("shop", vaultProject).compose("up", "-d")
+	if err := b.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	b.killDNS()
+	b.host.Run(t, binary, append([]string{"agent", "reset", "--yes", "--data-dir", b.dir + "/data", "--run-dir", b.dir + "/run"}, b.flags...)...)
+	b.startAgent()
+	b.revert()
+	if b.isManaged("shop_back") || b.docker("network", "inspect", "--format", "{{.Internal}}", "shop_back") != "true" {
+		t.Error("shop_back is not a plain internal network")
+	}
+	b.prints("shop-app-1", "wget -qO- http://db/", "db")
 }

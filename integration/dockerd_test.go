@@ -222,13 +222,6 @@ func (n *node) checkOutput() string {
 	return out
 }
 
-func (b *node) stellarDocker(args ...string) {
-	b.t.Helper()
-	if r := b.outputAgreeing(b.command("/", binary, append([]string{"docker"}, args...)...)); r.code != 0 {
-		b.t.Fatalf("stellar docker %v: %v", args, r)
-	}
-}
-
 // prints waits until a script in a container prints a text that begins with want.
 func (b *node) prints(container, script, want string) {
 	b.t.Helper()
@@ -245,4 +238,38 @@ func (b *node) prints(container, script, want string) {
 func (b *node) inNamespaceOf(container, script string) string {
 	b.t.Helper()
 	return b.host.Run(b.t, "nsenter", "--net", "--target", b.docker("inspect", "-f", "{{.State.Pid}}", container), "sh", "-ec", script)
+}
+
+func (b *node) awaitDockerNetwork(name string) {
+	b.t.Helper()
+	b.eventually("Docker has the network "+name, func() error { _, err := b.daemon.do("network", "inspect", name); return err })
+}
+
+func (b *node) isManaged(network string) bool {
+	b.t.Helper()
+	return b.docker("network", "inspect", "--format", `{{index .Labels "stellar.io/network"}}`, network) != ""
+}
+
+// startTimes returns the name and start time of each running container. Tests compare two results to detect restarts.
+func (b *node) startTimes() string {
+	b.t.Helper()
+	return b.docker(append([]string{"inspect", "--format", "{{.Name}} {{.State.StartedAt}}"}, strings.Fields(b.docker("ps", "--quiet"))...)...)
+}
+
+// stellarDocker runs a subcommand of `stellar docker`, which must succeed. It agrees to each question.
+func (b *node) stellarDocker(args ...string) composeResult {
+	b.t.Helper()
+	r := b.outputAgreeing(b.command("/", binary, append([]string{"docker"}, args...)...))
+	if r.code != 0 {
+		b.t.Fatalf("stellar docker %s: %v\n%s", strings.Join(args, " "), r, b.tail())
+	}
+	return r
+}
+
+// dockerOfSeed returns Debian's Docker for odd seeds, and the newer Docker for even seeds.
+func dockerOfSeed(seed uint64) string {
+	if seed%2 == 1 {
+		return debianDocker
+	}
+	return newDocker
 }

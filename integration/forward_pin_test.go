@@ -12,8 +12,8 @@ import (
 // and in a managed network. It then types the fixes of `check`.
 func TestPortNeverOpensOtherProject(t *testing.T) {
 	t.Parallel()
-	p := newDockerPair(t, "")
-	p.home.joinAt(p.server, "192.0.2.1")
+	p := newMachinePair(t, nodeOptions{docker: debianDocker})
+	p.server.installFirewalls().sh("ufw allow 9640; ufw --force enable")
 	p.server.cli("network", "create", "managed", "--docker")
 	for _, b := range []*node{p.server, p.home} {
 		b.docker("network", "create", "connected")
@@ -56,8 +56,8 @@ func TestPortNeverOpensOtherProject(t *testing.T) {
 // takes the whole project down first.
 func TestPortFollowsSplitProject(t *testing.T) {
 	t.Parallel()
-	p := newDockerPair(t, "")
-	p.home.joinAt(p.server, "192.0.2.1")
+	p := newMachinePair(t, nodeOptions{docker: debianDocker})
+	p.server.installFirewalls().sh("ufw allow 9640; ufw --force enable")
 	file := func(who string) string {
 		return composeServer + "services: {web: {<<: *server, environment: {WHO: " + who + "}}, cache: {<<: *server}}"
 	}
@@ -80,8 +80,8 @@ func TestPortFollowsSplitProject(t *testing.T) {
 func TestPortNamesItsNewTarget(t *testing.T) {
 	t.Parallel()
 	const file = composeServer + "services: {git: {<<: *server, environment: {WHO: git}}}"
-	p := newDockerPair(t, "")
-	p.home.joinAt(p.server, "192.0.2.1")
+	p := newMachinePair(t, nodeOptions{docker: debianDocker})
+	p.server.installFirewalls().sh("ufw allow 9640; ufw --force enable")
 	server := dockerConsole{p.server, p.server.project("unused", file)}
 	code, forge := dockerConsole{p.home, p.home.project("code", file)}, dockerConsole{p.home, p.home.project("forge", file)}
 	code.types("stellar compose up -d", 0)

@@ -310,3 +310,25 @@ func awaitBlog(server *node, script string) {
 		return err
 	})
 }
+
+// standIns are busybox under the names of the example's images. Each answers with its service,
+// and with what the next one, which it takes from the example's settings, answers.
+func standIns(t *testing.T) []testx.Image {
+	t.Helper()
+	relay := func(name, next string) string {
+		return `mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho; echo ` + name + ` $(wget -qO- http://%s/)\n' ` + next + ` >/tmp/cgi-bin/index.cgi; chmod +x /tmp/cgi-bin/index.cgi`
+	}
+	var images []testx.Image
+	for name, script := range map[string]string{
+		"caddy:2":     relay("proxy", `"$5"`),
+		"wordpress:6": relay("app", `"$WORDPRESS_DB_HOST"`),
+		"mariadb:11":  `echo db "$MARIADB_PASSWORD" >/tmp/index.html`,
+	} {
+		img := testx.MustBusybox(t).WithLabels("docker.io/library/"+name, nil)
+		program, _, _ := strings.Cut(name, ":")
+		script = "#!/bin/sh\ntrap exit TERM\n" + script + "\nhttpd -f -h /tmp & wait\n"
+		img.Files, img.Args = append(img.Files, testx.File{Path: "bin/" + program, Mode: 0o755, Data: []byte(script)}), []string{program}
+		images = append(images, img)
+	}
+	return images
+}

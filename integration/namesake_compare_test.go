@@ -39,7 +39,7 @@ func eachSender(requests []namesakeRequest, run func([]namesakeRequest)) {
 
 // recordPlain returns what a host's requests reach under plain Docker, once two rounds have had the same results.
 // The container stopped may be nil.
-func (b *namesakeBed) recordPlain(host int, stopped *namesakeContainer) plainRecord {
+func (b *namesakeCluster) recordPlain(host int, stopped *namesakeContainer) plainRecord {
 	b.t.Helper()
 	requests := slices.DeleteFunc(b.requests(host), func(r namesakeRequest) bool { return stopped != nil && r.client == stopped })
 	var previous plainRecord
@@ -59,7 +59,7 @@ func (b *namesakeBed) recordPlain(host int, stopped *namesakeContainer) plainRec
 	return previous
 }
 
-func (b *namesakeBed) sendAll(requests []namesakeRequest) plainRecord {
+func (b *namesakeCluster) sendAll(requests []namesakeRequest) plainRecord {
 	var mu sync.Mutex // guards record
 	record := plainRecord{}
 	eachSender(requests, func(own []namesakeRequest) {
@@ -111,12 +111,12 @@ func (d *differences) add(r namesakeRequest, got reachResult) {
 }
 
 // pending returns the requests that have not failed the test yet.
-func (b *namesakeBed) pending(want wantedReaches) []namesakeRequest {
+func (b *namesakeCluster) pending(want wantedReaches) []namesakeRequest {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(want)), func(r namesakeRequest) bool { return b.differing[r] })
 }
 
 // await repeats each request until it has a settled result. A result that is not permitted fails the test at once.
-func (b *namesakeBed) await(step string, want wantedReaches) {
+func (b *namesakeCluster) await(step string, want wantedReaches) {
 	b.t.Helper()
 	found := differences{got: map[namesakeRequest]reachResult{}}
 	eachSender(b.pending(want), func(own []namesakeRequest) {
@@ -148,7 +148,7 @@ func (b *namesakeBed) await(step string, want wantedReaches) {
 }
 
 // during repeats the requests for as long as a function runs. A result that is not permitted fails the test.
-func (b *namesakeBed) during(step string, want wantedReaches, do func()) {
+func (b *namesakeCluster) during(step string, want wantedReaches, do func()) {
 	b.t.Helper()
 	found := differences{got: map[namesakeRequest]reachResult{}}
 	ctx, stop := context.WithCancel(b.t.Context())
@@ -177,7 +177,7 @@ func (b *namesakeBed) during(step string, want wantedReaches, do func()) {
 	b.report(step, want, found.got)
 }
 
-func (b *namesakeBed) report(step string, want wantedReaches, got map[namesakeRequest]reachResult) {
+func (b *namesakeCluster) report(step string, want wantedReaches, got map[namesakeRequest]reachResult) {
 	b.t.Helper()
 	b.t.Logf("%s %s: %d requests, %d differ", time.Now().Format(time.TimeOnly), step, len(want), len(got))
 	requestsByDifference := map[string][]string{}

@@ -67,7 +67,7 @@ func (o *namesakeOracle) atOtherTraefik(r namesakeRequest, plain reachResult) re
 }
 
 // checkDashboards checks that each Traefik shows its API only through the router of its own host.
-func (b *namesakeBed) checkDashboards() {
+func (b *namesakeCluster) checkDashboards() {
 	for i, m := range b.machines {
 		visitor, address := namespaceDialer{m.outside.Do, answerTimeout}, net.JoinHostPort(m.address, webEntryPoint.port)
 		for h, want := range map[*namesakeHost]int{b.hosts[i]: http.StatusOK, b.hosts[1-i]: http.StatusTeapot} {
@@ -79,7 +79,7 @@ func (b *namesakeBed) checkDashboards() {
 }
 
 // checkNamesDependencies checks that a command on the server has named both logins of the home's Traefik.
-func (b *namesakeBed) checkNamesDependencies(result composeResult) {
+func (b *namesakeCluster) checkNamesDependencies(result composeResult) {
 	b.t.Helper()
 	words := strings.Join(strings.Fields(result.String()), " ")
 	for _, want := range []string{"which this node's Traefik lacks", "shared@file, and this node's Traefik applies its own definition"} {

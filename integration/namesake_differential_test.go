@@ -9,10 +9,10 @@ import (
 	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestNamesakes is the first seed of TestNamesakeSeeds.
+// TestNamesakes compares a pair of generated hosts with plain Docker.
 func TestNamesakes(t *testing.T) {
 	t.Parallel()
-	runNamesakes(t, 1)
+	runNamesakes(t, faults.Seed(t, "./integration"))
 }
 
 // runNamesakes sets up two Docker hosts apart, each with its own Traefik and with names from the same small pools. It
@@ -24,7 +24,7 @@ func runNamesakes(t *testing.T, seed uint64) {
 	g := generateNamesakeHosts(r, seed%2 == 1)
 	defer func() {
 		if t.Failed() {
-			t.Logf("seed %d; repeat it with %s=%d and TestNamesakeSeeds\n%v", seed, faults.EnvSeed, seed, g)
+			t.Log(g)
 		}
 	}()
 	connectsFirst, goesOff := r.IntN(2), r.IntN(2)
@@ -36,13 +36,13 @@ func runNamesakes(t *testing.T, seed uint64) {
 		{remains, drawOne(r, g.hosts[remains].containers[1:]...)},
 	}
 
-	b := newNamesakeBed(t, g)
+	b := newNamesakeCluster(t, g)
 	o := b.recordOracle(restarts)
 
 	b.formCluster()
 	b.during("while the networks are connected", o.beforeSwitch().uninterrupted(), func() {
-		b.machines[connectsFirst].mustStellarDocker("connect", "proxy", "--yes")
-		b.machines[1-connectsFirst].mustStellarDocker("connect", "proxy", "--yes")
+		b.machines[connectsFirst].stellarDocker("connect", "proxy", "--yes")
+		b.machines[1-connectsFirst].stellarDocker("connect", "proxy", "--yes")
 	})
 	b.await("after the connect", o.beforeSwitch().uninterrupted())
 
@@ -79,7 +79,7 @@ type namesakeRestart struct {
 }
 
 // recordOracle records plain Docker with all containers running, and with each of the given containers stopped.
-func (b *namesakeBed) recordOracle(restarts []namesakeRestart) *namesakeOracle {
+func (b *namesakeCluster) recordOracle(restarts []namesakeRestart) *namesakeOracle {
 	o := &namesakeOracle{namesakeHosts: b.namesakeHosts, running: plainRecord{}, stopped: map[*namesakeContainer]plainRecord{}}
 	for host := range b.hosts {
 		maps.Copy(o.running, b.recordPlain(host, nil))
@@ -109,7 +109,7 @@ func (b *namesakeBed) recordOracle(restarts []namesakeRestart) *namesakeOracle {
 }
 
 // stopAndStart checks all requests while a container is stopped, and polls those that depend on it meanwhile.
-func (b *namesakeBed) stopAndStart(o *namesakeOracle, restart namesakeRestart) {
+func (b *namesakeCluster) stopAndStart(o *namesakeOracle, restart namesakeRestart) {
 	m, c := b.machines[restart.host], restart.container
 	depends := func(r namesakeRequest, _ wantedReach) bool { return o.dependsOn(r, c) }
 	stopped, started := o.whileStopped(c), o.aroundRestart(c).where(depends)
@@ -122,7 +122,7 @@ func (b *namesakeBed) stopAndStart(o *namesakeOracle, restart namesakeRestart) {
 }
 
 // restart polls the requests that depend on a container, from its `docker restart` until they work again.
-func (b *namesakeBed) restart(o *namesakeOracle, restart namesakeRestart, want wantedReaches) {
+func (b *namesakeCluster) restart(o *namesakeOracle, restart namesakeRestart, want wantedReaches) {
 	m, c := b.machines[restart.host], restart.container
 	want = want.where(func(r namesakeRequest, _ wantedReach) bool { return o.dependsOn(r, c) })
 	b.during("while "+c.id+" restarts", want, func() { m.docker("restart", c.name()) })

@@ -23,7 +23,7 @@ network_backend = "cni"
 // TestPodman follows docs/cni.md with Debian's podman.
 func TestPodman(t *testing.T) {
 	t.Parallel()
-	b := newEngineBed(t, "podman")
+	b := newPackagedEngine(t, "podman")
 	if err := cniPlugins(); err != nil {
 		t.Fatal(err)
 	}

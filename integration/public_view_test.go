@@ -55,13 +55,13 @@ services:
 `
 
 // publicBed compares `stellar port ls --public` with what real Traefiks serve to the internet.
-type publicBed struct{ *discoveryBed }
+type publicBed struct{ *discoveryPair }
 
 // TestPublicView forwards a port to a Traefik at home that reads Docker's socket, and runs a second Traefik on the server
 // that reads a discovery socket. Both nodes must list the same ports and host names, and admit what they cannot see.
 func TestPublicView(t *testing.T) {
 	t.Parallel()
-	b := publicBed{newDiscoveryBed(t)}
+	b := publicBed{newDiscoveryPair(t)}
 	b.startHomeTraefik()
 	b.lists()
 	b.asksBeforeForwarding()

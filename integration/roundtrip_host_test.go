@@ -10,7 +10,7 @@ import (
 )
 
 // homelab describes a Docker host that is generated randomly from a seed: its daemon settings, networks and compose
-// projects. It also records which networks release 28fd888c converts.
+// projects.
 type homelab struct {
 	rand      *rand.Rand
 	newDocker bool
@@ -27,21 +27,18 @@ type homelab struct {
 const (
 	labProxy  = iota // All projects use it, and so do containers without a project.
 	labChosen        // It has a subnet that the user has chosen.
-	labEdge          // Only one running project uses it, so release 28fd888c converts it with every seed.
+	labEdge          // Only one running project uses it.
 )
 
 type labNetwork struct {
 	name string
 	// The next two fields hold the network's settings, either as flags for `docker network create` or as YAML for a
 	// compose file.
-	flags    []string
-	yaml     string
-	owner    *labProject // nil if the user has created the network
-	key      string      // the network's key in the compose files
-	subnet   string      // the first three octets of the subnet, if the user has configured a subnet
-	internal bool
-	// losesSetting means that release 28fd888c does not convert the network, because the conversion would lose a setting.
-	losesSetting bool
+	flags  []string
+	yaml   string
+	owner  *labProject // nil if the user has created the network
+	key    string      // the network's key in the compose files
+	subnet string      // the first three octets of the subnet, if the user has configured a subnet
 }
 
 type labProject struct {
@@ -81,7 +78,7 @@ func generateHomelab(seed uint64, newDocker bool) *homelab {
 	l.networks = []*labNetwork{{
 		name: pickOne(l.rand, "proxy", "proxy_net", "Web.Front", "my_shared_net"), key: "proxy", flags: pickOne(l.rand, harmlessFlags...),
 	}, {
-		name: "chosen_net", key: "chosen", subnet: "172.30.0", losesSetting: true,
+		name: "chosen_net", key: "chosen", subnet: "172.30.0",
 		flags: pickOne(l.rand, []string{"--subnet", "172.30.0.0/16"}, []string{"--subnet", "172.30.0.0/16", "--gateway", "172.30.0.1"}),
 	}, {
 		name: pickOne(l.rand, "edge", "edge_net", "Web.Edge"), key: "edge", flags: pickOne(l.rand, harmlessFlags...),
@@ -128,19 +125,19 @@ func (l *homelab) secondNetwork(p *labProject) *labNetwork {
 	n.name = p.name + "_" + n.key
 	switch index := len(l.projects); l.rand.IntN(8) {
 	case 0:
-		n.subnet, n.losesSetting = fmt.Sprintf("192.168.%d", 70+index), true
+		n.subnet = fmt.Sprintf("192.168.%d", 70+index)
 		n.yaml = "ipam: {config: [{subnet: " + n.subnet + ".0/24}]}"
 	case 1:
-		n.yaml, n.losesSetting = fmt.Sprintf(`enable_ipv6: true, ipam: {config: [{subnet: "fd00:%d::/64"}]}`, index+1), true
+		n.yaml = fmt.Sprintf(`enable_ipv6: true, ipam: {config: [{subnet: "fd00:%d::/64"}]}`, index+1)
 	case 2:
-		n.yaml, n.losesSetting = fmt.Sprintf("driver_opts: {com.docker.network.bridge.name: lab%d}", index), true
+		n.yaml = fmt.Sprintf("driver_opts: {com.docker.network.bridge.name: lab%d}", index)
 	case 3:
 		n.name = fmt.Sprint("Named.", index)
 		n.yaml = "attachable: true, name: " + n.name
 	case 4:
 		n.yaml = `labels: {note: "costs 5 $$"}, driver_opts: {com.docker.network.driver.mtu: "1350"}`
 	case 5, 6:
-		n.yaml, n.internal = "internal: true", true
+		n.yaml = "internal: true"
 	}
 	return n
 }
@@ -176,7 +173,6 @@ func (l *homelab) endpointSettings(p *labProject, n *labNetwork, position int) [
 	if n.owner == p && l.oneIn(10) {
 		// Compose 2.26 applies a MAC address only in the network with the highest priority.
 		settings = append(settings, fmt.Sprintf(`mac_address: "02:11:22:33:%02d:%02d", priority: %d`, position, l.containers, 10-position))
-		n.losesSetting = true
 	}
 	if l.oneIn(2) && l.newDocker {
 		settings = append(settings, fmt.Sprintf("interface_name: net%d, gw_priority: %d", position, 5+position),

@@ -188,8 +188,3 @@ func (b *node) awaitConversion(managed bool) {
 		return err
 	})
 }
-
-func (b *node) isManaged(network string) bool {
-	b.t.Helper()
-	return b.docker("network", "inspect", "--format", `{{index .Labels "stellar.io/network"}}`, network) != ""
-}

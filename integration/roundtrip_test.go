@@ -2,41 +2,47 @@ package integration
 
 import (
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestRoundTrip runs one seed of TestRoundTripSeeds and of TestRoundTripConnected.
+// TestRoundTrip takes a generated Docker host into Stellar and back, in three ways.
 func TestRoundTrip(t *testing.T) {
 	t.Parallel()
-	roundTrip(t, 1)
-	t.Run(newDocker+"/connect", func(t *testing.T) {
-		t.Parallel()
-		connectedRoundTrip(t, 1, newDocker)
-	})
+	runRoundTrips(t, faults.Seed(t, "./integration"))
 }
 
-// roundTrip generates a Docker host from the seed, and runs two subtests for each Docker version:
-//   - "compare" migrates the host to Stellar and back, and looks for unexpected changes.
+// runRoundTrips generates a Docker host from the seed for each of these subtests:
+//   - "compare" migrates the host with `stellar compose up` and back, and looks for unexpected changes.
 //   - "kill" interrupts each step of `stellar docker revert` by killing a process.
-func roundTrip(t *testing.T, seed uint64) {
-	for _, packages := range []string{debianDocker, newDocker} {
-		t.Run(packages+"/compare", func(t *testing.T) {
-			t.Parallel()
-			trip := newHomelabTrip(t, generateHomelab(seed, packages == newDocker))
-			trip.moveIn()
-			trip.revert()
-			trip.moveOut()
-		})
-		t.Run(packages+"/kill", func(t *testing.T) {
-			t.Parallel()
-			killAtEachStep(t, generateHomelab(seed, packages == newDocker))
-		})
-	}
+//   - "connect" connects and disconnects all networks, with the other version of Docker.
+func runRoundTrips(t *testing.T, seed uint64) {
+	hasNewDocker := dockerOfSeed(seed) == newDocker
+	t.Run("compare", func(t *testing.T) {
+		t.Parallel()
+		trip := newHomelabTrip(t, generateHomelab(seed, hasNewDocker))
+		trip.moveIn()
+		trip.revert()
+		trip.moveOut()
+	})
+	t.Run("kill", func(t *testing.T) {
+		t.Parallel()
+		killAtEachStep(t, generateHomelab(seed, hasNewDocker))
+	})
+	t.Run("connect", func(t *testing.T) {
+		t.Parallel()
+		connectedRoundTrip(t, generateHomelab(seed, !hasNewDocker))
+	})
 }
 
 // homelabTrip is a generated homelab running on a test machine. It keeps snapshots of the host's settings and behavior
@@ -138,11 +144,11 @@ func (b *node) awaitHealthChecks() {
 }
 
 // moveOut removes Stellar from the machine, after `stellar docker revert`. Each project must then work with plain
-// `docker compose`, and the host may differ from its original state only by the allowances.
-func (h *homelabTrip) moveOut(allowances ...allowance) {
+// `docker compose`, and the host must be as it was.
+func (h *homelabTrip) moveOut() {
 	h.wantStellarInterfaces(nil)
 	h.purge()
-	h.compare("after the removal of Stellar", allowances...)
+	h.compare("after the removal of Stellar")
 	h.projects[2].dir.plain("start")
 	for _, p := range slices.Backward(h.projects) {
 		if r := p.dir.plain("up", "-d"); strings.Contains(r.stderr, "not created") {
@@ -158,9 +164,9 @@ func (h *homelabTrip) moveOut(allowances ...allowance) {
 }
 
 // revert runs `stellar docker revert`, which must succeed.
-func (b *node) revert(flags ...string) composeResult {
+func (b *node) revert() composeResult {
 	b.t.Helper()
-	return b.mustStellarDocker("revert", flags...)
+	return b.stellarDocker("revert")
 }
 
 // purge stops the agent and removes Stellar from the node, imitating the package's removal scripts. TestInstall tests
@@ -185,4 +191,96 @@ func (h *homelabTrip) compare(when string, allowances ...allowance) {
 	h.eventuallyAfter(recordingTime, when, func() error {
 		return unlisted(h.t, h.behaviorBefore, h.recordBehavior(), allowances...)
 	})
+}
+
+const (
+	// hostPort is the port of an HTTP service on the host. The firewall admits only clients in dockerPools to this
+	// port.
+	hostPort = "7070"
+	// trustedProxies is an environment variable of some generated services. Its value includes proxySecret, which
+	// Stellar must never print.
+	trustedProxies = `TRUSTED_PROXIES: "` + proxySecret + ` 172.16.0.0/12,10.200.0.0/16"`
+	proxySecret    = "s3cret"
+)
+
+// dockerPools are the ranges from which a homelab's Docker may pick subnets.
+var dockerPools = []string{"172.16.0.0/12", "10.200.0.0/16"}
+
+// serveOnHost starts an HTTP server on the given port of the host. The server's page is the text "host".
+func (n *node) serveOnHost(port string) {
+	dir := n.t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "index.html"), []byte("host\n"), 0o644); err != nil {
+		n.t.Fatal(err)
+	}
+	n.background(n.host, "busybox", "httpd", "-f", "-p", port, "-h", dir)
+}
+
+// trustDockerRange starts an HTTP service on the host, and adds firewall rules that admit only Docker's address ranges
+// to it.
+func (h *homelabTrip) trustDockerRange() {
+	h.serveOnHost(hostPort)
+	h.host.Run(h.t, "iptables", "-A", "INPUT", "-s", strings.Join(dockerPools, ","), "-p", "tcp", "--dport", hostPort, "-j", "ACCEPT")
+	h.host.Run(h.t, "iptables", "-A", "INPUT", "-p", "tcp", "--dport", hostPort, "-j", "REJECT")
+}
+
+// checkTrustWarnings checks that `stellar compose up` names $TRUSTED_PROXIES, which lacks the addresses of other machines'
+// containers. It must not reveal the value.
+func (h *homelabTrip) checkTrustWarnings(p *labProject, output string) {
+	h.t.Helper()
+	if p.trustsDocker && !strings.Contains(output, "the variable TRUSTED_PROXIES of the service db") {
+		h.t.Errorf("the output does not name the variable:\n%s", output)
+	}
+	if strings.Contains(output, proxySecret) {
+		h.t.Errorf("the output reveals the value of a variable:\n%s", output)
+	}
+}
+
+// lanDevice is the private IP address of a simulated device on the same LAN as the Docker host.
+const lanDevice = "192.168.77.2"
+
+// checkClosedToLAN checks that a LAN device cannot reach containers in Stellar's networks, even with a route to them.
+//
+// Earlier releases left networks open to the LAN, so the test also opens the network of e. `stellar check` must then
+// suggest a command that closes the network.
+func (h *homelabTrip) checkClosedToLAN(e api.Endpoint) {
+	h.outside.Run(h.t, "ip", "address", "add", lanDevice+"/32", "dev", "lo")
+	var addresses []string
+	for name := range strings.FieldsSeq(h.docker("ps", "--format", "{{.Names}}")) {
+		for _, e := range h.endpointsOf(name) {
+			addresses = append(addresses, e.Address.String())
+			if e.DockerAddress.IsValid() {
+				addresses = append(addresses, e.DockerAddress.String())
+			}
+		}
+	}
+	if reached := h.lanReaches(addresses...); reached != "" {
+		h.t.Errorf("a LAN device reaches:\n%s", reached)
+	}
+
+	h.cli("network", "set", e.Network, "--allow-from", "private")
+	h.eventually("the LAN device reaches an open network", func() error {
+		if h.lanReaches(e.Address.String()) == "" {
+			return errors.New("no answer")
+		}
+		return nil
+	})
+	report := h.output(h.command("/", binary, "check"))
+	notes := regexp.MustCompile(`(?m)^note: .*LAN.*: stellar (.*)$`).FindAllStringSubmatch(report.stderr, -1)
+	if report.code != 0 || len(notes) != 1 {
+		h.t.Fatalf("want no finding and one note about the LAN: %v", report)
+	}
+	h.cli(strings.Fields(notes[0][1])...)
+	if reached := h.lanReaches(e.Address.String()); reached != "" {
+		h.t.Errorf("after the note's command, a LAN device reaches %s", reached)
+	}
+}
+
+// lanReaches connects from the LAN device to port 80 of each address. It returns the addresses that answer, one per
+// line.
+func (h *homelabTrip) lanReaches(addresses ...string) string {
+	script := fmt.Sprintf(`for address; do
+		ip route replace $address via 192.0.2.1 dev %s onlink src %s || exit
+		timeout 1 busybox wget -qO /dev/null http://$address/ 2>/dev/null && echo $address &
+	done; wait`, h.node.port, lanDevice)
+	return strings.TrimSpace(h.outside.Run(h.t, "sh", append([]string{"-c", script, "sh"}, addresses...)...))
 }

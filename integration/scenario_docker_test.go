@@ -64,7 +64,7 @@ func (c *scenarioCluster) createNetworks(node int) (names []string) {
 func (c *scenarioCluster) connectNetworks(node int) {
 	m := c.nodes[node]
 	for _, name := range c.createNetworks(node) {
-		m.mustStellarDocker("connect", name, "--yes")
+		m.stellarDocker("connect", name, "--yes")
 	}
 }
 

@@ -30,14 +30,7 @@ func TestServiceStates(t *testing.T) {
 }
 
 func liveServiceStates(t *testing.T, dockerAtHome bool) {
-	in := newLab(t)
-	cloud := newSplitMachine(t, in, !dockerAtHome, func(m *node) *node { return m.atPublic(1) })
-	home := newSplitMachine(t, in, dockerAtHome, func(m *node) *node { return m.atSite(in.newSite(10), 12) })
-	cloud.startAgent()
-	cloud.cli("cluster", "init", "--network", "auto")
-	cloud.awaitReady()
-	home.startAgent()
-	home.machine.joinAt(cloud.machine, "192.0.2.1")
+	cloud, home := startMixedPair(t, dockerAtHome)
 	cloud.write("compose.yaml", serviceStatesFile)
 	home.write("compose.yaml", serviceStatesFile)
 	home.compose("up", "-d", "app", "job")
@@ -65,7 +58,7 @@ func liveServiceStates(t *testing.T, dockerAtHome bool) {
 
 // failServices makes services on the home machine crash, restart in a loop and become unhealthy. `stellar check` must
 // report one finding per service, and no additional finding for the crashed app's forwarded port.
-func failServices(cloud, home *splitMachine, dockerAtHome bool) {
+func failServices(cloud, home *composeDir, dockerAtHome bool) {
 	t := cloud.t
 	home.compose("up", "-d", "loop", "sick")
 	if !dockerAtHome { // Without systemd, nerdctl schedules no health checks.
@@ -94,7 +87,7 @@ func failServices(cloud, home *splitMachine, dockerAtHome bool) {
 //  1. The copy starts on the home machine, with separate data. Clients must not reach it yet.
 //  2. The server's agent stops, which leaves the cluster without a Raft leader.
 //  3. The user accepts the copy with `stellar compose up`. Clients must now reach it.
-func acceptStrayAfterLoss(cloud, home *splitMachine, dockerAtHome bool) {
+func acceptStrayAfterLoss(cloud, home *composeDir, dockerAtHome bool) {
 	t := cloud.t
 	cloud.cli("port", "add", "8001", "database:80")
 	home.write(".env", "DATA=empty\n")
@@ -116,7 +109,7 @@ func acceptStrayAfterLoss(cloud, home *splitMachine, dockerAtHome bool) {
 		return nil
 	})
 	const askAllNames = "for name in db database db.shop_default database.shop-default.stellar.internal; do timeout 2 wget -qO- http://$name/ 2>/dev/null & done; wait"
-	for client, m := range map[string]*splitMachine{"shop-app-1": home, "shop-proxy-1": cloud} {
+	for client, m := range map[string]*composeDir{"shop-app-1": home, "shop-proxy-1": cloud} {
 		if out, err := m.shell(client, askAllNames); err != nil || out != "" {
 			t.Errorf("%s reaches the stray copy: %q, %v", client, out, err)
 		}

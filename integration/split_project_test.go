@@ -28,29 +28,32 @@ services:
     restart: unless-stopped
 `
 
-// splitMachine is a machine with either engine, in the folder of the project.
-type splitMachine struct {
-	*composeDir
-	machine *node
-	reboot  func()
+// startMixedPair forms a cluster of a public server and a machine behind a NAT, one with Docker and one with nerdctl.
+// It returns the folders of splitFile.
+func startMixedPair(t *testing.T, dockerAtHome bool) (cloud, home *composeDir) {
+	images := []testx.Image{imageWith(t, "docker.io/library/redis:latest", "redis-server", "redis-cli")}
+	inCloud, atHome := nodeOptions{docker: debianDocker, images: images}, nodeOptions{nerdctl: true, images: images}
+	if dockerAtHome {
+		inCloud, atHome = atHome, inCloud
+	}
+	in := newLab(t)
+	cloud = in.newNode(inCloud).atPublic(1).project("shop", splitFile)
+	home = in.newNode(atHome).atSite(in.newSite(10), 12).project("shop", splitFile)
+	cloud.initCluster()
+	home.startAgent()
+	home.joinAt(cloud.node, "192.0.2.1")
+	return cloud, home
 }
 
-func newSplitMachine(t *testing.T, in *lab, docker bool, place func(*node) *node) *splitMachine {
-	o := nodeOptions{images: []testx.Image{imageWith(t, "docker.io/library/redis:latest", "redis-server", "redis-cli")}}
-	o.nerdctl = !docker
-	if docker {
-		o.docker = debianDocker
-	}
-	m := place(in.newNode(o))
-	reboot := func() {
-		m.powerOff()
-		m.powerOnWithDocker(docker)
-	}
-	return &splitMachine{m.project("shop", splitFile), m, reboot}
+// reboot is a power failure and a start. Docker starts before the agent.
+func (b *node) reboot() {
+	b.t.Helper()
+	b.powerOff()
+	b.powerOnWithDocker(b.daemon != nil)
 }
 
-// says runs `stellar compose`, and expects an exit code and a text among its messages.
-func (m *splitMachine) says(code int, text string, args ...string) {
+// composeSays runs `stellar compose`, and expects an exit code and a text among its messages.
+func (m *composeDir) composeSays(code int, text string, args ...string) {
 	m.t.Helper()
 	if r := m.try(args...); r.code != code || !strings.Contains(r.stderr, text) {
 		m.t.Errorf("stellar compose %s: want exit code %d and %q, got %v", strings.Join(args, " "), code, text, r)
@@ -58,13 +61,13 @@ func (m *splitMachine) says(code int, text string, args ...string) {
 }
 
 // services returns those that have containers, running or not.
-func (m *splitMachine) services() string {
+func (m *composeDir) services() string {
 	names := strings.Fields(strings.NewReplacer("shop-", "", "-1", "").Replace(m.nerd("ps", "-a", "--format", "{{.Names}}")))
 	return strings.Join(slices.Sorted(slices.Values(names)), " ")
 }
 
 // tar runs tar in the database's volume.
-func (m *splitMachine) tar(flags, archive string) {
+func (m *composeDir) tar(flags, archive string) {
 	m.t.Helper()
 	volume := strings.TrimSpace(m.nerd("volume", "inspect", "--format", "{{.Mountpoint}}", "shop_data"))
 	if r := m.output(m.command(volume, "tar", flags, archive, ".")); r.code != 0 {
@@ -75,7 +78,7 @@ func (m *splitMachine) tar(flags, archive string) {
 // splitProject has a proxy on the only server, and an app with its database behind a NAT.
 type splitProject struct {
 	t           *testing.T
-	cloud, home *splitMachine
+	cloud, home *composeDir
 	rows        int // in the database
 }
 
@@ -102,21 +105,14 @@ func TestSplitProject(t *testing.T) {
 }
 
 func liveSplitProject(t *testing.T, dockerAtHome bool) {
-	in := newLab(t)
-	cloud := newSplitMachine(t, in, !dockerAtHome, func(m *node) *node { return m.atPublic(1) })
-	home := newSplitMachine(t, in, dockerAtHome, func(m *node) *node { return m.atSite(in.newSite(10), 12) })
-	cloud.startAgent()
-	cloud.cli("cluster", "init", "--network", "auto")
-	cloud.awaitReady()
-	home.startAgent()
-	home.machine.joinAt(cloud.machine, "192.0.2.1")
+	cloud, home := startMixedPair(t, dockerAtHome)
 	p := &splitProject{t: t, cloud: cloud, home: home}
 
 	home.compose("up", "-d", "app")
-	cloud.says(7, "--join", "up", "-d", "proxy")
-	cloud.says(0, "app, db on "+home.name, "up", "-d", "--join", "proxy")
+	cloud.composeSays(7, "--join", "up", "-d", "proxy")
+	cloud.composeSays(0, "app, db on "+home.name, "up", "-d", "--join", "proxy")
 	p.holds("the first up", "proxy", "app db")
-	p.update(map[bool]*splitMachine{true: home, false: cloud}[dockerAtHome])
+	p.update(map[bool]*composeDir{true: home, false: cloud}[dockerAtHome])
 	p.downAndUp()
 	p.withoutLeaderOrAgent()
 	p.addService()
@@ -124,7 +120,7 @@ func liveSplitProject(t *testing.T, dockerAtHome bool) {
 	p.movePublishedService()
 
 	home.compose("down", "app")
-	cloud.says(0, "Network shop-back stays, with its --allow-from, grants.", "down")
+	cloud.composeSays(0, "Network shop-back stays, with its --allow-from, grants.", "down")
 	if kept := cloud.cli("network", "inspect", "shop-back"); !strings.Contains(kept, "6379") || !strings.Contains(kept, "203.0.113.0/24") {
 		t.Errorf("the last down has lost settings:\n%s", kept)
 	}
@@ -134,23 +130,23 @@ func liveSplitProject(t *testing.T, dockerAtHome bool) {
 	}
 }
 
-func (p *splitProject) update(withDocker *splitMachine) {
+func (p *splitProject) update(withDocker *composeDir) {
 	p.home.write(".env", "VERSION=2\nPULL=always\n")
 	if withDocker == p.home { // No registry exists, so a pull of the proxy's image fails. nerdctl would pull all of its own.
 		p.home.compose("pull")
 	}
-	p.home.says(0, "proxy on "+p.cloud.name, "up", "-d")
+	p.home.composeSays(0, "proxy on "+p.cloud.name, "up", "-d")
 	p.cloud.compose("up", "-d")
 	p.cloud.gets("shop-proxy-1", map[string]string{"app": "app2"})
 	withDocker.plain("up", "-d")
 	p.holds("an update", "proxy", "app db")
 
-	p.cloud.says(0, "app, db on "+p.home.name, "ps")
-	p.home.says(0, "proxy on "+p.cloud.name, "ps")
+	p.cloud.composeSays(0, "app, db on "+p.home.name, "ps")
+	p.home.composeSays(0, "proxy on "+p.cloud.name, "ps")
 	for _, verb := range []string{"logs", "exec", "restart"} {
 		extra := map[string][]string{"exec": {"true"}}[verb]
-		p.cloud.says(4, "service db is on "+p.home.name, append([]string{verb, "db"}, extra...)...)
-		p.home.says(4, "service proxy is on "+p.cloud.name, append([]string{verb, "proxy"}, extra...)...)
+		p.cloud.composeSays(4, "service db is on "+p.home.name, append([]string{verb, "db"}, extra...)...)
+		p.home.composeSays(4, "service proxy is on "+p.cloud.name, append([]string{verb, "proxy"}, extra...)...)
 	}
 }
 
@@ -162,7 +158,7 @@ func (p *splitProject) downAndUp() {
 		return fmt.Sprint(p.cloud.cli("network", "ls"), p.cloud.cli("network", "inspect", "shop-back"), p.cloud.endpointsOf("shop-proxy-1")[0].Address.As4()[2], p.home.endpointsOf("shop-db-1")[0].Address.As4()[2])
 	}
 	before := state()
-	for _, m := range []*splitMachine{p.home, p.cloud} {
+	for _, m := range []*composeDir{p.home, p.cloud} {
 		if r := m.compose("down"); strings.Contains(r.stderr, "ended with the network") || m.services() != "" {
 			p.t.Errorf("down on %s: %v", m.name, r)
 		}
@@ -199,9 +195,9 @@ func (p *splitProject) withoutLeaderOrAgent() {
 }
 
 func (p *splitProject) addService() {
-	for _, m := range []*splitMachine{p.cloud, p.home} {
+	for _, m := range []*composeDir{p.cloud, p.home} {
 		m.write("compose.yaml", splitFile+"  worker: {<<: *server, networks: [front], depends_on: [app]}\n")
-		m.says(0, "No machine has worker. To start that here, type: stellar compose up -d worker", "up", "-d")
+		m.composeSays(0, "No machine has worker. To start that here, type: stellar compose up -d worker", "up", "-d")
 	}
 	p.holds("a new service in the file", "proxy", "app db")
 	p.cloud.compose("up", "-d", "worker")
@@ -209,7 +205,7 @@ func (p *splitProject) addService() {
 }
 
 func (p *splitProject) moveDatabase() {
-	p.cloud.says(0, "service db keeps its data on "+p.home.name, "up", "-d", "db")
+	p.cloud.composeSays(0, "service db keeps its data on "+p.home.name, "up", "-d", "db")
 	p.cloud.eventually("check reports the second copy", func() error {
 		if out := p.cloud.checkOutput(); !strings.Contains(out, "service-copies") {
 			return errors.New(out)
@@ -221,7 +217,7 @@ func (p *splitProject) moveDatabase() {
 	p.holds("a second copy that was taken back", "proxy worker", "app db")
 
 	archive := filepath.Join(p.t.TempDir(), "data.tgz")
-	p.home.says(0, "This machine no longer has db.", "down", "db")
+	p.home.composeSays(0, "This machine no longer has db.", "down", "db")
 	p.home.tar("-czf", archive)
 	p.cloud.compose("create", "db")
 	p.cloud.tar("-xzf", archive)
@@ -234,4 +230,32 @@ func (p *splitProject) moveDatabase() {
 	if out := p.home.checkOutput() + p.cloud.checkOutput(); strings.Contains(out, "service-copies") || strings.Contains(out, "compose-override") {
 		p.t.Errorf("check after the move:\n%s", out)
 	}
+}
+
+// movePublishedService moves a service with ports from home to the public server, without a terminal. Only the first
+// command that would open a service's port to the internet asks.
+func (p *splitProject) movePublishedService() {
+	file := func(toolPort string) string {
+		return composeServer + `services:
+  admin: {<<: *server, environment: {WHO: admin}, ports: ["8081:80"]}
+  tool: {<<: *server, ports: ["` + toolPort + `"]}
+`
+	}
+	home, cloud := p.home.project("panel", file("127.0.0.1:8082:80")), p.cloud.project("panel", file("127.0.0.1:8082:80"))
+	wantOutput(p.t, home.unattended("stellar compose up -d admin"), 0)
+	wantOutput(p.t, cloud.unattended("stellar compose up -d --join tool"), 0)
+	wantOutput(p.t, home.unattended("stellar compose down admin"), 0)
+
+	wantOutput(p.t, cloud.unattended("stellar compose up -d admin"), 2, "Really open 8081/tcp of admin to the internet?", "192.0.2.1", `"127.0.0.1:8081:80/tcp"`)
+	if names := cloud.nerd("ps", "--all", "--format", "{{.Names}}"); strings.Contains(names, "admin") {
+		p.t.Errorf("after the refusal, the server has the containers\n%s", names)
+	}
+	cloud.compose("up", "-d", "admin")
+	cloud.serves(p.cloud.lab.lan.Outside, "192.0.2.1:8081", "admin")
+	wantOutput(p.t, cloud.unattended("stellar compose down; stellar compose up -d"), 0)
+
+	cloud.write("compose.yaml", file("8082:80"))
+	wantOutput(p.t, cloud.unattended("stellar compose up -d"), 2, "Really open 8082/tcp of tool to the internet?")
+	wantOutput(p.t, home.unattended("stellar compose create admin; stellar compose down admin"), 0) // The internet does not reach the home.
+	cloud.compose("down", "admin", "tool")
 }

@@ -22,7 +22,7 @@ x-postgres: &postgres
   restart: unless-stopped
   volumes: ["/usr:/usr:ro", "data:/data"]
   networks: {default: {aliases: [postgres]}}
-  healthcheck: {test: [CMD, /bin/debian, pg_isready, -h, 127.0.0.1], interval: 2s, retries: 100}
+  healthcheck: {test: [CMD, /bin/debian, pg_isready, -h, 127.0.0.1], interval: 1h, start_period: 1h, start_interval: 1s}
   command:
     - |
       chown postgres /data; as="/usr/bin/setpriv --reuid postgres --regid postgres --clear-groups"
@@ -38,7 +38,6 @@ type splitRepository struct {
 	t            *testing.T
 	origin       string
 	server, home *composeDir
-	homeBed      *node
 	byProfiles   bool
 
 	// The next commit's compose file is generated from these fields:
@@ -53,32 +52,25 @@ type splitRepository struct {
 // reach the real database or get an error. It must never reach an empty copy of the database.
 func TestSplitRepository(t *testing.T) {
 	t.Parallel()
-	for style, byProfiles := range map[string]bool{"override": false, "profiles": true} {
-		t.Run(style, func(t *testing.T) {
-			t.Parallel()
-			r := newSplitRepository(t, byProfiles)
-			r.deploy()
-			r.addRenameAndDeleteWorker()
-			r.failMigration()
-			r.cleanAndLoseHome()
-			r.renameDatabase()
-			r.server.findsExactly("--all-nodes")
-		})
-	}
+	liveSplitRepository(t, false)
+}
+
+// liveSplitRepository assigns the services to the machines by compose profiles, or else by Stellar's override file.
+func liveSplitRepository(t *testing.T, byProfiles bool) {
+	r := newSplitRepository(t, byProfiles)
+	r.deploy()
+	r.addRenameAndDeleteWorker()
+	r.failMigration()
+	r.cleanAndLoseHome()
+	r.renameDatabase()
+	r.server.findsExactly("--all-nodes")
 }
 
 func newSplitRepository(t *testing.T, byProfiles bool) *splitRepository {
 	need.Programs(t, "git")
-	in, o := newLab(t), nodeOptions{docker: debianDocker, images: []testx.Image{debianPrograms(t)}}
-	server := in.newNode(o).atPublic(1)
-	home := in.newNode(o).atSite(in.newSite(10), 12)
-	server.startAgent()
-	server.cli("cluster", "init", "--network", "auto")
-	server.awaitReady()
-	home.startAgent()
-	home.joinAt(server, "192.0.2.1")
+	server, home, _ := newLab(t).startServerAndHome(nodeOptions{docker: debianDocker, images: []testx.Image{debianPrograms(t)}})
 	r := &splitRepository{
-		t: t, origin: t.TempDir(), server: server.project("shop", ""), home: home.project("shop", ""), homeBed: home, byProfiles: byProfiles,
+		t: t, origin: t.TempDir(), server: server.project("shop", ""), home: home.project("shop", ""), byProfiles: byProfiles,
 		database: "db", migration: "select 1",
 	}
 	for _, dir := range []string{r.origin, r.server.path, r.home.path} {
@@ -270,10 +262,10 @@ func (r *splitRepository) cleanAndLoseHome() {
 	r.home.plain("stop", "db")
 	r.appFinds("a stopped database", "error")
 	r.home.plain("start", "db")
-	r.homeBed.powerOff()
+	r.home.powerOff()
 	r.server.seesServices("shop", r.home.node, "db unknown", "migrate unknown")
 	r.appFinds("an outage at home", "error")
-	r.homeBed.powerOnWithDocker(true)
+	r.home.powerOnWithDocker(true)
 	r.appFinds("the end of the outage", "real")
 
 	r.selectProfiles(r.server, "server")

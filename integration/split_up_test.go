@@ -12,24 +12,6 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// upBed is a test cluster of a public server and a home machine behind a NAT. The test cases share the cluster, and use
-// separate compose projects.
-type upBed struct {
-	t            *testing.T
-	server, home *node
-}
-
-// newUpBed starts the cluster. Both machines run the given Docker version. An empty version selects nerdctl instead.
-func newUpBed(t *testing.T, docker string) *upBed {
-	need.Programs(t, "git", "script")
-	server, home, _ := newLab(t).startServerAndHome(nodeOptions{docker: docker, nerdctl: docker == ""})
-	return &upBed{t, server, home}
-}
-
-func (b *upBed) project(name, file string) (server, home *composeDir) {
-	return b.server.project(name, composeServer+file), b.home.project(name, composeServer+file)
-}
-
 // typed runs a shell command line in the project's directory, with stellar in the PATH.
 func (d *composeDir) typed(line string) composeResult {
 	return d.outputAgreeing(d.command(d.path, "sh", "-ec", `PATH=$0:$PATH; `+line, filepath.Dir(binary)))
@@ -62,23 +44,29 @@ func (d *composeDir) followsFix(finding string) {
 	wantOutput(d.t, d.typed("cd /; "+strings.TrimPrefix(strings.Split(rest, "\n")[1], "  fix: ")), 0)
 }
 
+func newSplitUpPair(t *testing.T, o nodeOptions) *machinePair {
+	need.Programs(t, "git", "script")
+	return newMachinePair(t, o)
+}
+
 // TestSplitUp checks what `stellar compose` and `stellar check` do for projects on two machines with Docker.
 func TestSplitUp(t *testing.T) {
 	t.Parallel()
-	newUpBed(t, debianDocker).withDocker()
+	newSplitUpPair(t, nodeOptions{docker: debianDocker}).splitWithDocker()
 }
 
-func (b *upBed) withDocker() {
+// splitWithDocker runs cases that share the cluster, each with a compose project of its own.
+func (b *machinePair) splitWithDocker() {
 	server, home := b.externalNetworkElsewhere()
 	b.overrideIsRepaired(server, home)
 	b.networkEdit()
 	b.plainHalf()
 	b.fixedAddress()
-	b.withEitherEngine()
+	b.splitWithEitherEngine()
 	b.strayCopy(server, home)
 }
 
-func (b *upBed) withEitherEngine() {
+func (b *machinePair) splitWithEitherEngine() {
 	b.failedMigration()
 	b.sharedVolumeAndPulls()
 	b.profiles()
@@ -92,7 +80,7 @@ services:
   files: {<<: *server, environment: {WHO: files}, volumes: ["logs:/data"]}
 `
 
-func (b *upBed) externalNetworkElsewhere() (server, home *composeDir) {
+func (b *machinePair) externalNetworkElsewhere() (server, home *composeDir) {
 	server, home = b.project("shop", proxiedFile)
 	home.compose("up", "-d", "db")
 	wantOutput(b.t, server.typed("docker network create proxy; git init; git add .; stellar compose up -d --join app files"), 0, ".git/info/exclude")
@@ -102,7 +90,7 @@ func (b *upBed) externalNetworkElsewhere() (server, home *composeDir) {
 	return server, home
 }
 
-func (b *upBed) overrideIsRepaired(server, home *composeDir) {
+func (b *machinePair) overrideIsRepaired(server, home *composeDir) {
 	wantOutput(b.t, server.typed("git clean -fdx"), 0)
 	server.followsFix("of project shop is missing")
 	wantOutput(b.t, server.typed("test -e compose.override.yaml; cp "+home.path+"/compose.override.yaml ."), 0)
@@ -124,7 +112,7 @@ func (b *upBed) overrideIsRepaired(server, home *composeDir) {
 	}
 }
 
-func (b *upBed) networkEdit() {
+func (b *machinePair) networkEdit() {
 	const file = composeServer + "services: {app: {<<: *server}}\nnetworks:\n  default: "
 	d := b.server.project("edit", file+"{}")
 	d.compose("up", "-d")
@@ -143,7 +131,7 @@ func (b *upBed) networkEdit() {
 	wantOutput(b.t, d.typed("rm compose*.yaml; stellar service forget edit; stellar service ls edit"), 0, "no node reports a project")
 }
 
-func (b *upBed) plainHalf() {
+func (b *machinePair) plainHalf() {
 	server, home := b.project("plain", "services: {app: {<<: *server, depends_on: [db]}, db: {<<: *server, environment: {WHO: db}}}")
 	home.plain("up", "-d")
 	wantOutput(b.t, server.declines("up -d --join app"), 1, "If another machine runs it on plain Docker", "nothing was changed")
@@ -161,7 +149,7 @@ func (b *upBed) plainHalf() {
 	server.gets("plain-app-1", map[string]string{"db": "db"})
 }
 
-func (b *upBed) fixedAddress() {
+func (b *machinePair) fixedAddress() {
 	server, home := b.project("fixed", `services: {app: {<<: *server}, db: {<<: *server, networks: {default: {ipv4_address: 172.30.0.3}}}}
 networks: {default: {ipam: {config: [{subnet: 172.30.0.0/24}]}}}`)
 	home.compose("create", "db")
@@ -171,7 +159,7 @@ networks: {default: {ipam: {config: [{subnet: 172.30.0.0/24}]}}}`)
 // failedMigration checks that the app on the server starts only after its migration on the home machine has succeeded.
 // The migration in turn depends on a database on the server. The test ends the migration by writing an exit code to the
 // file exit/code.
-func (b *upBed) failedMigration() {
+func (b *machinePair) failedMigration() {
 	server, home := b.project("chain", `services:
   app: {<<: *server, depends_on: {migrate: {condition: service_completed_successfully}}}
   migrate: {<<: *server, depends_on: [db], volumes: ["./exit:/exit:ro"], command: [sh, -c, "until [ -s /exit/code ]; do sleep 0.1; done; exit $$(cat /exit/code)"]}
@@ -189,7 +177,7 @@ echo ` + exitCode + " >" + home.path + "/exit/code; trap 'cat log' EXIT; wait $!
 	server.hasContainers("app db")
 }
 
-func (b *upBed) sharedVolumeAndPulls() {
+func (b *machinePair) sharedVolumeAndPulls() {
 	const file = `volumes: {www: {}}
 services:
   web: {<<: *server, volumes: ["www:/www:ro"], depends_on: [php]}
@@ -218,7 +206,7 @@ services:
 
 // profiles tests the switch between two ways of choosing the services that a machine runs. The project starts with
 // service names on the command line, and then uses compose profiles.
-func (b *upBed) profiles() {
+func (b *machinePair) profiles() {
 	server, home := b.project("prof", "services: {app: {<<: *server}, db: {<<: *server}}")
 	server.compose("up", "-d", "app")
 	for profile, d := range map[string]*composeDir{"server": server, "home": home} {
@@ -249,7 +237,7 @@ func (b *upBed) profiles() {
 // strayCopy starts the server's service "files" on the wrong machine. It checks both ways to resolve this mistake:
 //   - `stellar compose down` removes the copy.
 //   - `stellar compose up` makes the copy reachable for clients, even while the server's agent is stopped.
-func (b *upBed) strayCopy(server, home *composeDir) {
+func (b *machinePair) strayCopy(server, home *composeDir) {
 	home.plain("up", "-d", "files")
 	home.compose("down", "files")
 	home.hasContainers("db jobs")

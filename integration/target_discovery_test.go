@@ -29,7 +29,7 @@ import (
 // Only ten of the containers run. This favours dockerd in the comparison.
 func BenchmarkTargetDiscovery(b *testing.B) {
 	const containers, starts = 200, 10
-	bed := newDiscoveryBed(b)
+	bed := newDiscoveryPair(b)
 	bed.startTraefik()
 	for i := range containers {
 		bed.home.docker(append([]string{"create"}, routedApp(fmt.Sprint("app", i))[2:]...)...)

@@ -20,11 +20,11 @@ func TestUpgradeLosesNoQueryInDocker(t *testing.T) {
 	if err := buildAgent(next, "-ldflags", "-X main.version="+nextVersion); err != nil {
 		t.Fatal(err)
 	}
-	pair := newPlainDockerPair(t, debianDocker, nil)
+	pair := newMachinePair(t, nodeOptions{docker: debianDocker})
 	server, home := pair.server, pair.home
 	for _, m := range []*node{server, home} {
 		m.docker("network", "create", "edge")
-		pair.stellarDocker(m, "connect", "edge", "--join", "--yes")
+		m.stellarDocker("connect", "edge", "--join", "--yes")
 	}
 	server.serveName("remote", "--network", "edge")
 	home.serveName("client", "--network", "edge")

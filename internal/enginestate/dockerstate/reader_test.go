@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// store is a fake of Docker's "containers" directory. TestDocker in package integration uses a real dockerd.
+// store is a fake of Docker's "containers" directory. TestDockerProject in package integration uses a real dockerd.
 type store struct {
 	t    *testing.T
 	root string

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -16,17 +17,17 @@ import (
 // engineImage has busybox and the probe.
 const engineImage = "localhost/base"
 
-// engineBed is a node with Docker or podman, which run only in the node's network namespace and
+// packagedEngine is a node with Docker or podman, which run only in the node's network namespace and
 // private system folders, and a second node whose containers ctr makes.
-type engineBed struct {
+type packagedEngine struct {
 	*node
 	peer   *node
 	client string // the engine's command
 }
 
-// newEngineBed installs the unpacked packages of an engine on the first of two nodes. The nodes'
+// newPackagedEngine installs the unpacked packages of an engine on the first of two nodes. The nodes'
 // upstream resolver knows nas.office.test.
-func newEngineBed(t *testing.T, engine string) *engineBed {
+func newPackagedEngine(t *testing.T, engine string) *packagedEngine {
 	t.Helper()
 	testx.NeedContainerd(t, testx.V1)
 	need.Programs(t, "unshare", "iptables", "tar")
@@ -41,7 +42,7 @@ func newEngineBed(t *testing.T, engine string) *engineBed {
 	lan := testx.NewLAN(t, 2)
 	a := newNode(t, lan, 0, nodeOptions{through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}})
 	a.folders = dir
-	b := &engineBed{node: a, peer: newNode(t, lan, 1, nodeOptions{}), client: "/usr/bin/" + engine}
+	b := &packagedEngine{node: a, peer: newNode(t, lan, 1, nodeOptions{}), client: "/usr/bin/" + engine}
 	officeResolver(t, lan.Outside, "192.0.2.254:53", []byte{192, 0, 2, 254})
 	a.background(lan.Outside, probe, "respond", "nas", "80")
 	a.startDNS(resolvConf)
@@ -51,7 +52,7 @@ func newEngineBed(t *testing.T, engine string) *engineBed {
 
 // within runs a program on the node, without the settings of this machine's user: DOCKER_HOST or a
 // context would lead to another engine.
-func (b *engineBed) within(args ...string) (string, error) {
+func (b *packagedEngine) within(args ...string) (string, error) {
 	r := b.runProgram("env", append([]string{"-i", "HOME=" + b.folders, "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, args...)...)
 	if r.code != 0 {
 		return r.stdout + r.stderr, fmt.Errorf("%s: %v", strings.Join(args, " "), r)
@@ -60,7 +61,7 @@ func (b *engineBed) within(args ...string) (string, error) {
 }
 
 // sh runs a program on the node and returns its trimmed output.
-func (b *engineBed) sh(args ...string) string {
+func (b *packagedEngine) sh(args ...string) string {
 	b.t.Helper()
 	out, err := b.within(args...)
 	if err != nil {
@@ -70,13 +71,13 @@ func (b *engineBed) sh(args ...string) string {
 }
 
 // engine runs docker or podman.
-func (b *engineBed) engine(args ...string) string {
+func (b *packagedEngine) engine(args ...string) string {
 	b.t.Helper()
 	return b.sh(append([]string{b.client}, args...)...)
 }
 
 // importImage makes engineImage, with more programs in /bin.
-func (b *engineBed) importImage(programs ...string) {
+func (b *packagedEngine) importImage(programs ...string) {
 	b.t.Helper()
 	const script = `set -e; root=$0; mkdir -p "$root/bin"; cp "$(command -v busybox)" "$@" "$root/bin"
 for applet in sh cat head nc ip sleep; do ln -s busybox "$root/bin/$applet"; done; tar -C "$root" -cf "$root.tar" .`
@@ -86,14 +87,14 @@ for applet in sh cat head nc ip sleep; do ln -s busybox "$root/bin/$applet"; don
 }
 
 // serve starts a container that answers on port 80 with its name, and returns its id.
-func (b *engineBed) serve(name string, flags ...string) string {
+func (b *packagedEngine) serve(name string, flags ...string) string {
 	b.t.Helper()
 	out := strings.Fields(b.engine(append(append([]string{"run", "-d", "--name", name}, flags...), engineImage, "/bin/probe", "respond", name, "80")...))
 	return out[len(out)-1] // after any warnings
 }
 
 // answeredBy waits until a call is answered by the server of that name.
-func (b *engineBed) answeredBy(want, what string, call func() (string, error)) {
+func (b *packagedEngine) answeredBy(want, what string, call func() (string, error)) {
 	b.t.Helper()
 	b.eventually(what+" is answered by "+want, func() error {
 		out, err := call()
@@ -106,7 +107,7 @@ func (b *engineBed) answeredBy(want, what string, call func() (string, error)) {
 
 // calls waits until the engine's container reaches the server want under a name, by Go's resolver
 // and by glibc's.
-func (b *engineBed) calls(container, name, want string) {
+func (b *packagedEngine) calls(container, name, want string) {
 	b.t.Helper()
 	for _, client := range [][]string{{"/bin/probe", "call", name + ":80"}, {"/bin/nc", "-w", "3", name, "80"}} {
 		b.answeredBy(want, container+": "+strings.Join(client, " "), func() (string, error) {
@@ -116,7 +117,7 @@ func (b *engineBed) calls(container, name, want string) {
 }
 
 // calledAs waits until the peer's container reaches the server want under each name.
-func (b *engineBed) calledAs(container, want string, names ...string) {
+func (b *packagedEngine) calledAs(container, want string, names ...string) {
 	b.t.Helper()
 	for _, name := range names {
 		b.answeredBy(want, container+"'s call of "+name, func() (string, error) { return b.peer.exec(container, "probe", "call", name+":80") })
@@ -124,13 +125,22 @@ func (b *engineBed) calledAs(container, want string, names ...string) {
 }
 
 // published waits until a port of the node leads from the LAN to the server want.
-func (b *engineBed) published(port, want string) {
+func (b *packagedEngine) published(port, want string) {
 	b.t.Helper()
 	b.answeredBy(want, "port "+port, func() (string, error) { return b.outside.Output(probe, "call", "192.0.2.1:"+port) })
 }
 
 // unknown waits until the peer's DNS server denies a name.
-func (b *engineBed) unknown(name string) {
+func (b *packagedEngine) unknown(name string) {
 	b.t.Helper()
 	b.peer.asker("db").becomes(name + ".default.stellar.internal")
+}
+
+func (b *packagedEngine) restartAgent() {
+	b.t.Helper()
+	if err := b.stopAgent(syscall.SIGTERM); err != nil {
+		b.t.Fatal(err)
+	}
+	b.startAgent()
+	b.awaitReady()
 }

@@ -16,8 +16,8 @@ import (
 	"stellar.io/stellar/internal/testx/traefiktest"
 )
 
-// namesakeBed runs the generated hosts on a public server and on a machine behind a NAT. Each has its own Traefik.
-type namesakeBed struct {
+// namesakeCluster runs the generated hosts on a public server and on a machine behind a NAT. Each has its own Traefik.
+type namesakeCluster struct {
 	namesakeHosts
 	t        *testing.T
 	machines [2]*namesakeMachine
@@ -36,15 +36,15 @@ type namesakeMachine struct {
 	usesVariables bool
 }
 
-// newNamesakeBed starts all containers under plain Docker. No agent runs yet.
-func newNamesakeBed(t *testing.T, g namesakeHosts) *namesakeBed {
+// newNamesakeCluster starts all containers under plain Docker. No agent runs yet.
+func newNamesakeCluster(t *testing.T, g namesakeHosts) *namesakeCluster {
 	traefikMounts(t) // skips the test if Traefik is missing
 	in := newLab(t)
 	site := in.newSite(10)
 	serveResolvers(t, in)
 	server := in.newNode(nodeOptions{docker: debianDocker}).atPublic(1)
 	home := in.newNode(nodeOptions{docker: debianDocker}).atSite(site, 12)
-	b := &namesakeBed{namesakeHosts: g, t: t, differing: map[namesakeRequest]bool{}, machines: [2]*namesakeMachine{
+	b := &namesakeCluster{namesakeHosts: g, t: t, differing: map[namesakeRequest]bool{}, machines: [2]*namesakeMachine{
 		{node: server, outside: in.lan.Outside, address: "192.0.2.1", usesVariables: true},
 		{node: home, outside: site.router, address: "192.168.1.12"},
 	}}
@@ -120,7 +120,7 @@ services:
 }
 
 // dockerOnBoth runs a list of Docker commands on each machine. The machines work at the same time.
-func (b *namesakeBed) dockerOnBoth(commands [2][][]string) {
+func (b *namesakeCluster) dockerOnBoth(commands [2][][]string) {
 	b.t.Helper()
 	var errs [2]error
 	var group sync.WaitGroup
@@ -157,7 +157,7 @@ func (m *namesakeMachine) logTraefikOnFailure() {
 	}
 }
 
-func (b *namesakeBed) formCluster() {
+func (b *namesakeCluster) formCluster() {
 	server, home := b.machines[0], b.machines[1]
 	server.startAgent("--init")
 	home.startAgent()
@@ -166,7 +166,7 @@ func (b *namesakeBed) formCluster() {
 }
 
 // switchToDiscovery follows docs/guides/traefik.md for both Traefiks.
-func (b *namesakeBed) switchToDiscovery() {
+func (b *namesakeCluster) switchToDiscovery() {
 	server := b.machines[0]
 	server.cli("network", "set", "proxy", "--discovery")
 	server.awaitOutput("shared@file", "network", "inspect", "proxy", "-o", "json") // The home has reported its containers.
@@ -196,7 +196,7 @@ func (m *namesakeMachine) awaitPeerUnreachable() {
 
 // requests returns the requests that start on a host: each name from each container, and each host name and entry point
 // at its Traefik. They use the names of both hosts.
-func (b *namesakeBed) requests(host int) []namesakeRequest {
+func (b *namesakeCluster) requests(host int) []namesakeRequest {
 	var requests []namesakeRequest
 	for _, c := range b.hosts[host].containers {
 		for _, name := range b.dnsNames() {
@@ -217,7 +217,7 @@ func (b *namesakeBed) requests(host int) []namesakeRequest {
 }
 
 // send makes a request. The timeout applies to each of its connections.
-func (b *namesakeBed) send(r namesakeRequest, timeout time.Duration) reachResult {
+func (b *namesakeCluster) send(r namesakeRequest, timeout time.Duration) reachResult {
 	m := b.machines[r.host]
 	if r.client != nil {
 		return namespaceDialer{enterProcess(m.pids[r.client.name()]), timeout}.callName(r.name)
@@ -229,7 +229,7 @@ func (b *namesakeBed) send(r namesakeRequest, timeout time.Duration) reachResult
 	return visitor.callHTTP(address, r.name, r.path)
 }
 
-func (b *namesakeBed) describe(r namesakeRequest) string {
+func (b *namesakeCluster) describe(r namesakeRequest) string {
 	switch {
 	case r.client != nil:
 		return fmt.Sprintf("the name %s in %s (%s)", r.name, r.client.id, r.client.name())

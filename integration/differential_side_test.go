@@ -28,9 +28,7 @@ const secretValue = "hunter2-s3cret"
 // engineSide is a project under one of the two engines, on the machine 192.0.2.1.
 type engineSide struct {
 	*composeDir
-	t       *testing.T
-	docker  *node // nil on Stellar's side
-	machine *node
+	t *testing.T
 
 	containers map[string]containerState // by name, as of the last command
 	transcript []string
@@ -65,15 +63,14 @@ func differential(t *testing.T, file string, images []testx.Image, steps func(*e
 }
 
 func newEngineSide(t *testing.T, docker bool, file string) *engineSide {
-	in, s := newLab(t), &engineSide{t: t}
+	o := nodeOptions{nerdctl: true}
 	if docker {
-		s.docker = in.newNode(nodeOptions{docker: debianDocker}).atPublic(1)
-		s.machine, s.composeDir = s.docker, s.docker.project("p", file)
-	} else {
-		s.machine = in.newNode(nodeOptions{nerdctl: true}).atPublic(1)
-		s.machine.startAgent("--init")
-		s.machine.awaitReady()
-		s.composeDir = s.machine.project("p", file)
+		o = nodeOptions{docker: debianDocker}
+	}
+	s := &engineSide{t: t, composeDir: newLab(t).newNode(o).atPublic(1).project("p", file)}
+	if !docker {
+		s.startAgent("--init")
+		s.awaitReady()
 	}
 	s.env = append(s.env, "SECRET="+secretValue)
 	return s
@@ -83,8 +80,8 @@ func newEngineSide(t *testing.T, docker bool, file string) *engineSide {
 func (s *engineSide) load(images ...testx.Image) {
 	s.t.Helper()
 	for _, img := range images {
-		if s.docker != nil {
-			s.docker.daemon.load(img)
+		if s.daemon != nil {
+			s.daemon.load(img)
 		} else if err := s.containerd.Import("default", img); err != nil {
 			s.t.Fatal(err)
 		}
@@ -94,7 +91,7 @@ func (s *engineSide) load(images ...testx.Image) {
 // run runs a command of compose without a terminal, and records nothing.
 func (s *engineSide) run(stdin string, args ...string) composeResult {
 	cmd := s.composeCommand(args...)
-	if s.docker != nil {
+	if s.daemon != nil {
 		cmd = s.command(s.path, "docker", append([]string{"compose"}, args...)...)
 	}
 	cmd.Stdin = strings.NewReader(stdin)
@@ -168,7 +165,7 @@ func (s *engineSide) sh(container, script string) string {
 
 // get returns the page at a port of the machine, "" for none.
 func (s *engineSide) get(portAndPath string) string {
-	out, _ := s.machine.lab.lan.Outside.Output("timeout", "3", "busybox", "wget", "-qO-", "http://192.0.2.1:"+portAndPath) // the caller compares the text
+	out, _ := s.lab.lan.Outside.Output("timeout", "3", "busybox", "wget", "-qO-", "http://192.0.2.1:"+portAndPath) // the caller compares the text
 	if strings.HasPrefix(out, "wget:") {
 		return ""
 	}
@@ -212,7 +209,7 @@ func (s *engineSide) is(what, got, want string) {
 func (s *engineSide) listed(row, docker, stellar string) string {
 	s.t.Helper()
 	wantListed(s.t, "docs/compose-nerdctl.md", differencesHeading, row)
-	if s.docker != nil {
+	if s.daemon != nil {
 		return docker
 	}
 	return stellar
@@ -263,17 +260,17 @@ func (s *engineSide) crash(container string) {
 // reboot is a power failure and a start.
 func (s *engineSide) reboot() {
 	s.t.Helper()
-	if s.docker == nil {
+	if s.daemon == nil {
 		s.powerOff()
 		s.powerOn()
 		return
 	}
-	s.docker.powerOff()
-	s.machine.wire()
+	s.powerOff()
+	s.wire()
 	if err := s.containerd.Start(); err != nil {
 		s.t.Fatal(err)
 	}
-	s.docker.daemon.start(s.node)
+	s.daemon.start(s.node)
 }
 
 // withFile returns the image with one more file.

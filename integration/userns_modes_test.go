@@ -10,32 +10,23 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestUserNamespaceNewDocker is TestUserNamespaceNode with the newer Docker.
-func TestUserNamespaceNewDocker(t *testing.T) {
-	t.Parallel()
-	b := newUsernsBed(t, newDocker)
-	b.upManaged()
-	b.checkProject()
-	b.checkAgentPorts()
-}
-
-// TestUserNamespaceConnected is TestUserNamespaceNode for a project whose networks are connected while it runs.
+// TestUserNamespaceConnected is TestUserNamespaceNode with the newer Docker, and networks that are connected in use.
 // On any node, Docker's interface of such a container still reaches the agents' ports.
 func TestUserNamespaceConnected(t *testing.T) {
 	t.Parallel()
-	b := newUsernsBed(t, newDocker)
+	b := newUsernsPair(t, newDocker)
 	b.server.project("shop", usernsProject).plain("up", "-d", "proxy", "cache")
 	b.home.project("shop", usernsProject).plain("up", "-d", "app", "db")
 	b.server.stellarDocker("connect", "shop_front", "shop_back")
 	b.home.stellarDocker("connect", "--join", "shop_front", "shop_back")
-	b.checkProject()
+	b.checkUsernsProject()
 }
 
 // TestUsernsRemapNames checks the names of a managed and a connected network under Docker's userns-remap. The agent has
 // all privileges there, but a user namespace owns the network namespace of each container.
 func TestUsernsRemapNames(t *testing.T) {
 	t.Parallel()
-	h := newDockerHosts(t, debianDocker)
+	h := newMachinePair(t, nodeOptions{docker: debianDocker})
 	server, home := h.server, h.home
 	home.remapUsers()
 

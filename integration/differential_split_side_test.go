@@ -120,14 +120,12 @@ func newSplitSide(t *testing.T, packages string, machines int, setup splitSetup,
 		}
 		b := place(in.newNode(o))
 		b.useResolver(hostResolver)
-		s.machines = append(s.machines, &engineSide{composeDir: b.project("p", file), t: t, docker: b, machine: b})
+		s.machines = append(s.machines, &engineSide{composeDir: b.project("p", file), t: t})
 	}
 	if machines > 1 {
-		server, home := s.machines[0].machine, s.machines[1].machine
+		server, home := s.machines[0].node, s.machines[1].node
 		server.installFirewalls().sh("ufw allow 9640; ufw --force enable")
-		server.startAgent()
-		server.cli("cluster", "init", "--network", "auto")
-		server.awaitReady()
+		server.initCluster()
 		home.startAgent()
 		home.joinAt(server, s.addresses[0])
 	}
@@ -137,7 +135,7 @@ func newSplitSide(t *testing.T, packages string, machines int, setup splitSetup,
 // wantFastPathUsed checks that the first machines have a working fast path, which knows the other machine and has carried packets.
 func (s *splitSide) wantFastPathUsed(machines int) {
 	for _, m := range s.machines[:machines] {
-		check, packets := m.machine.fastPath()
+		check, packets := m.fastPath()
 		s.t.Logf("fast path of %s: %s", m.name, check.Reason)
 		if check.State != api.OK || packets == 0 || strings.Contains(check.Reason, " 0 subnets") {
 			s.t.Errorf("the fast path of %s is %s: %s", m.name, check.State, check.Reason)

@@ -20,30 +20,21 @@ import (
 	"stellar.io/stellar/internal/testx/traefiktest"
 )
 
-// discoveryBed is a test cluster of two Docker machines: a server with a public address, and a home machine behind a
-// NAT. Both machines are in a Stellar network named "public", which has discovery enabled.
-type discoveryBed struct {
-	t            testing.TB
-	in           *lab
-	server, home *node
-	created      composeResult // the result of `stellar network create`
-	network      string        // the network whose discovery sockets the helper methods query
+// discoveryPair has two Docker machines in a Stellar network named "public", which has discovery enabled.
+type discoveryPair struct {
+	*machinePair
+	created composeResult // the result of `stellar network create`
+	network string        // the network whose discovery sockets the helper methods query
 }
 
-func newDiscoveryBed(t testing.TB) *discoveryBed {
+func newDiscoveryPair(t testing.TB) *discoveryPair {
 	t.Helper()
-	b := &discoveryBed{t: t, in: newLab(t), network: "public"}
-	b.server = b.in.newNode(nodeOptions{docker: debianDocker}).atPublic(1)
-	b.home = b.in.newNode(nodeOptions{docker: debianDocker}).atSite(b.in.newSite(10), 12)
-	b.server.startAgent("--init")
-	b.server.awaitReady()
-	b.home.startAgent()
-	b.home.joinAt(b.server, "192.0.2.1")
+	b := &discoveryPair{machinePair: newMachinePair(t, nodeOptions{docker: debianDocker}), network: "public"}
 	b.created = b.server.output(b.server.command("/", binary, "network", "create", "public", "--docker", "--discovery"))
 	if b.created.code != 0 {
 		t.Fatal(b.created)
 	}
-	b.home.eventually("Docker has the network", func() error { _, err := b.home.daemon.do("network", "inspect", "public"); return err })
+	b.home.awaitDockerNetwork("public")
 	return b
 }
 
@@ -52,12 +43,12 @@ func (n *node) discoverySocket(network string) string {
 }
 
 // at runs Docker's client against a node's discovery socket.
-func (b *discoveryBed) at(n *node, args ...string) (string, error) {
+func (b *discoveryPair) at(n *node, args ...string) (string, error) {
 	return b.server.daemon.do(append([]string{"-H", "unix://" + n.discoverySocket(b.network)}, args...)...)
 }
 
 // lists waits until `docker ps` shows exactly these containers, each as NAME@NODE.
-func (b *discoveryBed) lists(n *node, want ...string) {
+func (b *discoveryPair) lists(n *node, want ...string) {
 	b.t.Helper()
 	slices.Sort(want)
 	n.eventually("the discovery socket lists the containers", func() error {
@@ -94,7 +85,7 @@ func offlineTraefikExample(m *node) string {
 }
 
 // startTraefik starts the compose project in examples/traefik on the server.
-func (b *discoveryBed) startTraefik() {
+func (b *discoveryPair) startTraefik() {
 	b.t.Helper()
 	proxy := b.server.project("traefik", offlineTraefikExample(b.server))
 	proxy.plain("up", "-d")
@@ -122,7 +113,7 @@ func traefikMounts(t testing.TB) []string {
 
 // visit requests the URL from the server's public address, as a client on the simulated internet. It returns the
 // response body for status 200, the status line for any other status, and the error text if the request fails.
-func (b *discoveryBed) visit(url string) string {
+func (b *discoveryPair) visit(url string) string {
 	dial := func(_ context.Context, _, address string) (conn net.Conn, err error) {
 		err = b.in.lan.Outside.Do(func() (err error) {
 			conn, err = net.DialTimeout("tcp", "192.0.2.1"+address[strings.LastIndexByte(address, ':'):], 10*time.Second)
@@ -148,7 +139,7 @@ func (b *discoveryBed) visit(url string) string {
 }
 
 // serves requests the URL repeatedly until the set of responses equals want. The caller must sort want.
-func (b *discoveryBed) serves(url string, want ...string) {
+func (b *discoveryPair) serves(url string, want ...string) {
 	b.t.Helper()
 	b.server.eventually(url+" answers", func() error {
 		var got []string
@@ -168,7 +159,7 @@ func (b *discoveryBed) serves(url string, want ...string) {
 
 // underLoad sends HTTP requests in the background for as long as the callback runs. The map gives the expected response
 // for each URL. Any other response fails the test.
-func (b *discoveryBed) underLoad(answers map[string]string, do func()) {
+func (b *discoveryPair) underLoad(answers map[string]string, do func()) {
 	ctx, stop := context.WithCancel(b.t.Context())
 	var visitors sync.WaitGroup
 	defer visitors.Wait()
@@ -188,7 +179,7 @@ func (b *discoveryBed) underLoad(answers map[string]string, do func()) {
 	do()
 }
 
-func (b *discoveryBed) answers(url, want string) bool {
+func (b *discoveryPair) answers(url, want string) bool {
 	got := b.visit(url)
 	if got != want {
 		b.t.Errorf("%s: %s answers %q, want %q", time.Now().Format(time.StampMilli), url, got, want)

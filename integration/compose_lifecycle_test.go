@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // slowReplicas is a project with two replicas that log their starts in the project's folder. One replica stops at once. The
@@ -209,4 +211,52 @@ func (b *node) checkPolicyAlways() error {
 		}
 	}
 	return nil
+}
+
+// TestComposeForeground: Ctrl-C stops a project that runs, and removes nothing.
+func TestComposeForeground(t *testing.T) {
+	t.Parallel()
+	b := startNode(t, nodeOptions{nerdctl: true})
+	d := b.project("front", composeServer+"services: {web: {<<: *server, command: [sh, -c, 'while sleep 0.2; do echo hello; done']}}\n")
+	cmd := d.composeCommand("up")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := bufio.NewScanner(out)
+	for seen := 0; seen < 3 && lines.Scan(); {
+		seen += strings.Count(lines.Text(), "hello")
+	}
+	// A rejection after the start is not this command's: up must neither end nor remove anything.
+	other := b.project("front", composeServer+"services: {extra: {<<: *server, labels: {stellar.io/ip: 10.9.9.9}, container_name: front-web-2}}\n")
+	other.refuses(5, "10.9.9.9", "up", "-d")
+	if err := errors.Join(syscall.Kill(-cmd.Process.Pid, syscall.SIGINT), cmd.Wait()); err != nil {
+		t.Errorf("up in the foreground: %v", err)
+	}
+	if got := b.nerd("ps", "-a", "--format", "{{.Names}} {{.Status}}"); !strings.HasPrefix(got, "front-web-1 Exited") {
+		t.Errorf("after Ctrl-C: %s", got)
+	}
+
+	bad := b.project("bad", composeServer+"services: {web: {<<: *server, restart: always, depends_on: [db], labels: {stellar.io/ip: 10.9.9.9}}, db: {<<: *server}}\n")
+	bad.refuses(5, "10.9.9.9", "up")
+	if ids, networks := bad.compose("ps", "-aq").stdout, b.projectNetworks("bad"); ids != "" || len(networks) > 0 {
+		t.Errorf("a rejected up leaves %s %v", ids, networks)
+	}
+}
+
+// TestComposeTakesOver: a project that runs on nerdctl's bridge moves over with its ports.
+func TestComposeTakesOver(t *testing.T) {
+	t.Parallel()
+	need.Programs(t, debianPlugins+"/bridge")
+	b := startNode(t, nodeOptions{nerdctl: true})
+	d := b.project("old", composeServer+`services: {web: {<<: *server, ports: ["8080:80"]}}`)
+	b.nerd("compose", "--project-directory", d.path, "up", "-d")
+	b.serves(b.outside, "192.0.2.1:8080", "web")
+	d.compose("up", "-d")
+	b.gets("old-web-1", map[string]string{"web": "web"})
+	b.serves(b.outside, "192.0.2.1:8080", "web")
 }

@@ -1,0 +1,105 @@
+//go:build release
+
+package integration
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"stellar.io/stellar/internal/testx/faults"
+)
+
+// TestOtherEngines repeats tests of CI with the engine, the version of Docker or the compose style that CI leaves out.
+// Docker 28 has other iptables chains than Docker 26, filters packets in the raw table too, and comes with compose 5.
+func TestOtherEngines(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]func(*testing.T){
+		"UfwDockerRules-newdocker": func(t *testing.T) { ufwDockerRules(t, newDocker) },
+		"ForwardedPort-newdocker":  func(t *testing.T) { forwardedPortWithDockerNetworks(t, newDocker) },
+		"DockerAdoption-newdocker": adoptWithNewDocker,
+		"SplitUp-newdocker": func(t *testing.T) {
+			p := newSplitUpPair(t, nodeOptions{docker: newDocker})
+			p.deletedProjects()
+			p.splitWithDocker()
+		},
+		"SplitUp-nerdctl":          func(t *testing.T) { newSplitUpPair(t, nodeOptions{nerdctl: true}).splitWithEitherEngine() },
+		"SplitProject-swapped":     func(t *testing.T) { liveSplitProject(t, false) },
+		"SplitRepository-profiles": func(t *testing.T) { liveSplitRepository(t, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t)
+		})
+	}
+}
+
+// TestRoundTripNextSeed is TestRoundTrip with another host, and with the versions of Docker swapped.
+func TestRoundTripNextSeed(t *testing.T) {
+	t.Parallel()
+	runRoundTrips(t, faults.Seed(t, "./integration")+1)
+}
+
+// TestNamesakesNextSeed is TestNamesakes with other hosts, and with the other kind of Traefik's default rule.
+func TestNamesakesNextSeed(t *testing.T) {
+	t.Parallel()
+	runNamesakes(t, faults.Seed(t, "./integration")+1)
+}
+
+// adoptWithNewDocker is TestDockerAdoption on Docker 28, whose daemon.json can enable IPv6 for all new networks.
+func adoptWithNewDocker(t *testing.T) {
+	b := newProxiedDocker(t, newDocker)
+	b.doesNoHarm()
+	restartWith := func(settings string) {
+		b.daemon.stop(syscall.SIGTERM)
+		b.daemon.configure(settings)
+		b.daemon.start(b.node)
+	}
+	restartWith(`{"default-network-opts": {"bridge": {"com.docker.network.enable_ipv6": "true"}}}`)
+	const file = composeServer + "services: {app: {<<: *server}}\n"
+	running, fresh := b.project("running", file), b.project("unborn", file)
+	running.plain("up", "-d")
+	wantOutput(t, running.try("up", "-d"), 0, "is connected in place, because it already exists")
+	wantOutput(t, fresh.try("up", "-d"), 0, "is connected in place", "IPv6")
+	for _, name := range []string{"running", "unborn"} {
+		if out := b.docker("exec", name+"-app-1", "ip", "-6", "route"); !strings.Contains(out, "default") {
+			t.Errorf("project %s has lost IPv6: %s", name, out)
+		}
+	}
+	b.project("four", file+"networks: {default: {enable_ipv6: false}}").compose("up", "-d")
+	if !b.isManaged("four_default") {
+		t.Error("a network with enable_ipv6: false is not managed")
+	}
+	restartWith("{}")
+	fresh.plain("down")
+	wantOutput(t, fresh.with(nil, binary, "docker", "disconnect", "--yes", "unborn_default"), 0)
+	fresh.compose("up", "-d")
+	if !b.isManaged("unborn_default") {
+		t.Error("up does not evaluate the network again after a change of daemon.json")
+	}
+}
+
+// deletedProjects runs `service forget` for a project that has a managed network, a connected network, and a network
+// that a second project uses. It then forgets the second project.
+func (b *machinePair) deletedProjects() {
+	_, gone := b.project("gone", `services: {app: {<<: *server, networks: [default, fixed, lent]}}
+networks: {lent: {}, fixed: {ipam: {config: [{subnet: 172.30.9.0/24}]}}}`)
+	_, guest := b.project("guest", "services: {app: {<<: *server}}\nnetworks: {default: {name: gone_lent, external: true}}")
+	gone.compose("up", "-d")
+	guest.compose("up", "-d")
+	const forget = "stellar service forget gone"
+	wantOutput(b.t, gone.typed(forget), 7, "docker rm gone-app-1")
+	wantOutput(b.t, gone.typed("docker compose down; rm compose.yaml"), 0)
+	for _, command := range []string{"check", "service ls", "docker ls"} {
+		wantOutput(b.t, gone.typed("stellar "+command+" || true"), 0, forget)
+	}
+	wantOutput(b.t, gone.typed(forget), 0, "keeping the network gone-lent")
+	if left := gone.projectNetworks("gone"); len(left) != 1 {
+		b.t.Errorf("only the lent network should remain: %v", left)
+	}
+	wantOutput(b.t, guest.typed("docker compose down; stellar service forget guest; docker network prune -f"), 0)
+	if r := gone.typed("stellar service ls; stellar network ls; stellar docker ls"); r.code != 0 || strings.Contains(r.stdout, "gone") {
+		b.t.Errorf("the project lingers: %v", r)
+	}
+	wantOutput(b.t, gone.typed(forget), 4, "has no project gone")
+}
