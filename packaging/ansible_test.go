@@ -149,9 +149,10 @@ func (b *bed) followCloudConfig(text string) {
 // TestPlaybook lets Ansible run the manual's playbook twice on three machines, and again after one of them was reinstalled.
 // A fourth machine then joins by the manual's cloud-config.
 func TestPlaybook(t *testing.T) {
+	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "ansible-playbook", "ssh", "openssl")
-	deb := debs(t)[0]
+	deb := packageOf(t, oldVersion, "deb")
 	w := startWorkstation(t)
 	founder := w.bootMachine(11)
 	w.bootMachine(12)

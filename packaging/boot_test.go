@@ -61,6 +61,7 @@ type server struct {
 // TestBootWithSlowNetwork cuts the power of two machines with the package. Each boots alone, and gets its address only
 // after containerd has restarted its containers.
 func TestBootWithSlowNetwork(t *testing.T) {
+	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "busybox", "ss")
 	lan := testx.NewLAN(t, 0).Outside
@@ -127,6 +128,7 @@ const savedExit = `{"locks": {"Active": true, "Blocked": {"Bridges": ["br-mail"]
 // TestBootWithBrokenAgent boots a machine once for each way in which its agent can be broken. Docker must start within
 // a minute each time.
 func TestBootWithBrokenAgent(t *testing.T) {
+	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "busybox", "ss")
 	s := installServer(t, testx.NewLAN(t, 0).Outside, 1, "")
@@ -193,7 +195,7 @@ func installServer(t *testing.T, lan *testx.NetNS, number int, config string) *s
 	s.lease()
 	s.registry()
 	s.run("ctr", "image", "pull", webImage)
-	s.run("dpkg", "-i", s.put(debs(t)[0]))
+	s.run("dpkg", "-i", s.put(packageOf(t, oldVersion, "deb")))
 	if err := os.WriteFile(s.path("/etc/stellar/config.toml"), []byte(config), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -5,59 +5,102 @@ package packaging
 import (
 	"bytes"
 	"fmt"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// built is the package of this checkout under two versions, made once.
-var built = sync.OnceValues(func() (debs [2]string, err error) {
-	dir, err := os.MkdirTemp("", "stellar-deb-")
-	if err != nil {
-		return debs, err
-	}
-	leftovers = append(leftovers, dir)
-	if debs[0], err = build("..", dir, "v0.1.0", nil); err != nil {
-		return debs, err
-	}
-	debs[1], err = pack("..", dir, "v0.2.0", "deb", nil)
-	return debs, err
-})
+// The versions under which the tests pack this checkout's programs.
+const oldVersion, candidateVersion, newVersion = "v0.1.0", "v0.2.0-rc.1", "v0.2.0"
 
-var leftovers []string
+// sharedDir holds what is made once for all tests: programs, releases and a fresh Debian.
+var sharedDir string
 
 func TestMain(m *testing.M) {
-	code := m.Run()
-	for _, dir := range leftovers {
-		_ = os.RemoveAll(dir)
+	var err error
+	if sharedDir, err = os.MkdirTemp("", "stellar-packaging-"); err != nil {
+		log.Fatal(err)
 	}
-	os.Exit(code)
+	m.Run()
+	if err := os.RemoveAll(sharedDir); err != nil {
+		log.Fatal(err)
+	}
 }
 
-// build makes programs and package as `make deb` does and returns the package.
-func build(checkout, out, version string, env []string) (string, error) {
-	if err := os.MkdirAll(out, 0o755); err != nil {
-		return "", err
-	}
-	// The stamp of the checkout's commit would be all that differs outside one.
-	_, err := run(checkout, append(env, "CGO_ENABLED=0"), "go", "build", "-tags="+testx.BuildTags, "-trimpath", "-buildvcs=false",
-		"-ldflags=-s -w -X main.version="+version, "-o", out+"/", "./cmd/...")
+// builtPrograms builds this checkout, and returns the directory of its programs.
+var builtPrograms = sync.OnceValues(func() (string, error) {
+	dir := filepath.Join(sharedDir, "bin")
+	return dir, build("..", dir, nil)
+})
+
+// releases returns a directory for a web server at releasesURL. For each version it has the three formats of the package,
+// and the install script.
+var releases = sync.OnceValues(func() (string, error) {
+	bin, err := builtPrograms()
 	if err != nil {
 		return "", err
 	}
-	return pack(checkout, out, version, "deb", env)
+	dir := filepath.Join(sharedDir, "releases")
+	for _, version := range []string{oldVersion, candidateVersion, newVersion} {
+		out := filepath.Join(dir, version)
+		if _, err := pack("..", bin, out, []string{"VERSION=" + version}, "deb", "rpm", "tar"); err != nil {
+			return "", err
+		}
+		if _, err := run(".", nil, "./assets.sh", out, releasesURL+version); err != nil {
+			return "", err
+		}
+	}
+	return dir, nil
+})
+
+// must returns the result of a step that runs once for all tests.
+func must(t *testing.T, shared func() (string, error)) string {
+	t.Helper()
+	need.Programs(t, "dpkg-deb", "git")
+	path, err := shared()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
 
-// pack makes the package of the programs in dir, there.
-func pack(checkout, dir, version, format string, env []string) (string, error) {
-	return run(checkout, append(env, "VERSION="+version, "SOURCE_DATE_EPOCH="+buildEpoch), "./packaging/pack.sh", dir, dir, format)
+// packageOf returns the file of a release that has the extension deb, rpm or tar.gz.
+func packageOf(t *testing.T, version, extension string) string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(must(t, releases), version, "*."+extension))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("release %s has the files %q: %v", version, files, err)
+	}
+	return files[0]
+}
+
+// build builds the programs of a checkout as `make build` does.
+func build(checkout, out string, env []string) error {
+	// The stamp of the checkout's commit would be all that differs outside one.
+	_, err := run(checkout, append(env, "CGO_ENABLED=0"), "go", "build", "-tags="+testx.BuildTags, "-trimpath", "-buildvcs=false",
+		"-ldflags=-s -w -X main.version="+oldVersion, "-o", out+"/", "./cmd/...")
+	return err
+}
+
+// pack makes packages of the programs in bin, and returns their paths as lines. env must set VERSION.
+func pack(checkout, bin, out string, env []string, formats ...string) (string, error) {
+	return run(checkout, append(env, "SOURCE_DATE_EPOCH="+buildEpoch), "./packaging/pack.sh", append([]string{bin, out}, formats...)...)
+}
+
+// copyCheckout copies this checkout's files into dir, where git knows nothing of them.
+func copyCheckout(t testing.TB, dir string) {
+	t.Helper()
+	const script = `mkdir -p "$0"; git ls-files -z --cached --others --exclude-standard | tar --null -T - --ignore-failed-read -c | tar -x -C "$0"`
+	if _, err := run("..", nil, "bash", "-eo", "pipefail", "-c", script, dir); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func run(dir string, env []string, name string, args ...string) (string, error) {
@@ -72,30 +115,11 @@ func run(dir string, env []string, name string, args ...string) (string, error) 
 	return strings.TrimSpace(string(text)), nil
 }
 
-func debs(t *testing.T) [2]string {
-	t.Helper()
-	need.Programs(t, "dpkg-deb", "git")
-	d, err := built()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return d
-}
-
-// packageOf packs the programs of debs in another format or under another version.
-func packageOf(t *testing.T, version, format string, env ...string) string {
-	t.Helper()
-	file, err := pack("..", filepath.Dir(debs(t)[0]), version, format, env)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
 // TestLintian: no finding, also no pedantic one, but the overridden.
 func TestLintian(t *testing.T) {
+	t.Parallel()
 	need.Programs(t, "lintian")
-	out, err := exec.Command("lintian", "--allow-root", "--tag-display-limit", "0", "--display-info", "--pedantic", debs(t)[0]).CombinedOutput()
+	out, err := exec.Command("lintian", "--allow-root", "--tag-display-limit", "0", "--display-info", "--pedantic", packageOf(t, oldVersion, "deb")).CombinedOutput()
 	if err != nil || len(bytes.TrimSpace(out)) > 0 {
 		t.Errorf("lintian: %v\n%s", err, out)
 	}
@@ -105,39 +129,31 @@ func TestLintian(t *testing.T) {
 // built in another directory, at another time, by a compiler that remembers
 // nothing.
 func TestReproducible(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	other := filepath.Join(dir, "another", "and", "longer", "place")
-	if err := os.MkdirAll(other, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	copies := "git ls-files -z --cached --others --exclude-standard | tar --null -T - -c | tar -x -C " + other
-	if _, err := run("..", nil, "bash", "-o", "pipefail", "-c", copies); err != nil {
-		t.Fatal(err)
-	}
-	first := debs(t)[0]
-	start := time.Now()
+	copyCheckout(t, other)
 	nfpm, err := run(".", nil, "./nfpm.sh")
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := []string{"GOCACHE=" + filepath.Join(dir, "cache"), "NFPM=" + nfpm}
-	second, err := build(other, filepath.Join(dir, "out"), "v0.1.0", env)
-	if err != nil {
+	env := []string{"GOCACHE=" + filepath.Join(dir, "cache"), "NFPM=" + nfpm, "VERSION=" + oldVersion}
+	out := filepath.Join(dir, "out")
+	if err := build(other, out, env); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("built from nothing in %s", time.Since(start).Round(time.Second))
-	names := []string{"stellar", "stellar-runc", "stellar-cni", "stellar-cni-ipam", filepath.Base(first)}
-	for _, format := range []string{"rpm", "tar"} {
-		names = append(names, filepath.Base(packageOf(t, "v0.1.0", format)))
-		if _, err := pack(other, filepath.Dir(second), "v0.1.0", format, env); err != nil {
-			t.Fatal(err)
-		}
+	if _, err := pack(other, out, out, env, "deb", "rpm", "tar"); err != nil {
+		t.Fatal(err)
 	}
-	for _, name := range names {
-		a, err1 := os.ReadFile(filepath.Join(filepath.Dir(first), name))
-		b, err2 := os.ReadFile(filepath.Join(filepath.Dir(second), name))
+	files := []string{packageOf(t, oldVersion, "deb"), packageOf(t, oldVersion, "rpm"), packageOf(t, oldVersion, "tar.gz")}
+	for _, name := range []string{"stellar", "stellar-runc", "stellar-cni", "stellar-cni-ipam"} {
+		files = append(files, filepath.Join(must(t, builtPrograms), name))
+	}
+	for _, file := range files {
+		a, err1 := os.ReadFile(file)
+		b, err2 := os.ReadFile(filepath.Join(out, filepath.Base(file)))
 		if err1 != nil || err2 != nil || !bytes.Equal(a, b) {
-			t.Errorf("%s differs: %d and %d bytes (%v, %v)", name, len(a), len(b), err1, err2)
+			t.Errorf("%s differs: %d and %d bytes (%v, %v)", filepath.Base(file), len(a), len(b), err1, err2)
 		}
 	}
 }

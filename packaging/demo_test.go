@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -24,11 +25,15 @@ type demo struct {
 	env []string
 }
 
+// makeBuild builds the programs in the checkout, where demo.sh looks for them.
+var makeBuild = sync.OnceValues(func() (string, error) { return run("..", nil, "make", "build") })
+
 // newDemo returns a demo that is not started yet. The test ends with down, and checks that it leaves nothing.
 func newDemo(t *testing.T) *demo {
 	t.Helper()
 	testx.NeedContainerd(t, testx.V1)
-	need.Programs(t, "../bin/stellar")
+	need.Programs(t, "make")
+	must(t, makeBuild)
 	parent, err := os.MkdirTemp("/var/tmp", "stellar-demo-test-") // containerd's root cannot be a tmpfs
 	if err != nil {
 		t.Fatal(err)
@@ -81,6 +86,7 @@ func (d *demo) noProcesses() error {
 // TestDemo: the demo shows its four features on two screens and leaves a healthy cluster, in
 // which the commands that it suggests work. The second mode runs over the first one's remains.
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	d := newDemo(t)
 	for _, mode := range []string{"bridge", "routed"} {
 		if mode == "routed" {
@@ -127,6 +133,7 @@ func TestDemo(t *testing.T) {
 
 // TestDemoFails: a demo whose containers do not get what it claims says so and cleans up.
 func TestDemoFails(t *testing.T) {
+	t.Parallel()
 	d := newDemo(t)
 	// In the demo's shells, this function replaces the client of the published port.
 	d.env = append(d.env, "BASH_FUNC_busybox%%=() { echo wrong page; }")

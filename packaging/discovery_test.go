@@ -10,15 +10,16 @@ import (
 // TestDiscoveryUnderSystemd checks that no request to the discovery socket fails while the agent restarts, is upgraded
 // or crashes. A failed request would make caddy-docker-proxy drop all its routes.
 func TestDiscoveryUnderSystemd(t *testing.T) {
+	t.Parallel()
 	b := boot(t)
-	b.run("apt-get", "install", "-y", "-q", b.put(debs(t)[0]))
+	b.run("apt-get", "install", "-y", "-q", b.put(packageOf(t, oldVersion, "deb")))
 	b.run("stellar", "cluster", "init")
 	b.run("stellar", "network", "create", "public", "--discovery")
 	const list = "curl -fsS -m 60 --unix-socket /run/stellar/discovery/public/docker.sock http://docker/containers/json"
 	if out, err := b.try("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups", "sh", "-c", list); err == nil {
 		t.Errorf("an ordinary user of the host reads the socket: %s", out)
 	}
-	for _, restart := range []string{"systemctl restart stellar", "apt-get install -y -q " + b.put(debs(t)[1])} {
+	for _, restart := range []string{"systemctl restart stellar", "apt-get install -y -q " + b.put(packageOf(t, newVersion, "deb"))} {
 		b.run("sh", "-ec", "rm -f /run/done; (trap 'touch /run/done' EXIT; "+restart+") & until test -e /run/done; do "+list+"; sleep 0.01; done; wait $!")
 	}
 	b.run("sh", "-ec", "kill -9 $(systemctl show -P MainPID stellar); sleep 0.3; "+list)

@@ -15,6 +15,7 @@ import (
 // TestDist: `make dist` leaves six packages and the install script with checksums, and the programs in each .deb and
 // archive are for its architecture. TestNodeAdd installs all three formats.
 func TestDist(t *testing.T) {
+	t.Parallel()
 	need.Programs(t, "make", "dpkg-deb", "sha256sum")
 	shell := func(dir, script string, args ...string) string {
 		t.Helper()
@@ -25,8 +26,8 @@ func TestDist(t *testing.T) {
 		return out
 	}
 	checkout := t.TempDir()
-	shell("..", `git ls-files -z --cached --others --exclude-standard | tar --null -T - -c | tar -x -C "$0"
-		NFPM=$(packaging/nfpm.sh) make -C "$0" dist VERSION=v1.2.3`, checkout)
+	copyCheckout(t, checkout)
+	shell("..", `NFPM=$(packaging/nfpm.sh) make -C "$0" dist VERSION=v1.2.3`, checkout)
 	dist := filepath.Join(checkout, "dist")
 	want := "install.sh stellar-1.2.3-1.aarch64.rpm stellar-1.2.3-1.x86_64.rpm stellar_1.2.3_amd64.deb stellar_1.2.3_arm64.deb stellar_1.2.3_linux_amd64.tar.gz stellar_1.2.3_linux_arm64.tar.gz"
 	if got := shell(dist, `LC_ALL=C sha256sum --check SHA256SUMS | cut -d: -f1 | LC_ALL=C sort | xargs`); got != want {

@@ -30,6 +30,7 @@ const (
 // TestFeaturesUnderUnits runs two machines with the package under systemd. They reach each other
 // and their resolver by IPv6, and their firewalls drop what is forwarded.
 func TestFeaturesUnderUnits(t *testing.T) {
+	t.Parallel()
 	need.Programs(t, "busybox", "iptables", "iptables-legacy")
 	lan := testx.NewLAN(t, 0).Outside
 	lan.Run(t, "ip", "address", "add", upstream+"/64", "dev", "lan", "nodad")
@@ -133,7 +134,7 @@ echo nameserver %[2]s >/etc/resolv.conf
 	b.provideWireGuard()
 	b.registry()
 	b.run("ctr", "image", "pull", webImage)
-	b.run("dpkg", "-i", b.put(debs(t)[0]))
+	b.run("dpkg", "-i", b.put(packageOf(t, oldVersion, "deb")))
 	config := fmt.Sprintf("fast-path = true\nlisten = \"[fd00:db8::%d]:9640\"\nmetrics-listen = \"[::1]:9642\"\n[web]\nlisten = \"127.0.0.1:9643\"\n", i)
 	if err := os.WriteFile(b.path("/etc/stellar/config.toml"), []byte(config), 0o644); err != nil {
 		t.Fatal(err)

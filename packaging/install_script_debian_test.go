@@ -26,41 +26,27 @@ func installCommand(version string) string {
 	return "curl -fsSL " + releasesURL + version + "/install.sh | sudo sh"
 }
 
-// downloads is a directory with two releases, and with a source for apt that has containerd, nftables,
-// curl and Docker. It is made once.
-var downloads = sync.OnceValues(func() (string, error) {
+// aptSource is a directory from which apt on the fresh Debian can install containerd, nftables, curl and Docker.
+var aptSource = sync.OnceValues(func() (string, error) {
 	root, err := freshRoot()
 	if err != nil {
 		return "", err
 	}
-	packages, err := built()
-	if err != nil {
-		return "", err
-	}
-	const script = `mkdir -p "$0/apt/partial"
-		VERSION=v0.2.0-rc.1 ./pack.sh "$2" "$0/v0.2.0-rc.1" deb rpm; VERSION=v0.2.0 ./pack.sh "$2" "$0/v0.2.0" deb rpm tar
-		for version in v0.2.0-rc.1 v0.2.0; do ./assets.sh "$0/$version" "$3$version"; done
-		cd "$0/apt"
+	const script = `mkdir -p "$0/partial"; cd "$0"
 		apt-get install -y -qq --download-only --no-install-recommends -o Dir::State::status="$1/var/lib/dpkg/status" -o Dir::Cache::archives="$PWD" -o Debug::NoLocking=1 curl docker.io
 		apt-get download containerd runc nftables; for deb in *%*; do [ ! -e "$deb" ] || mv "$deb" "$(echo "$deb" | tr % .)"; done
 		for deb in *.deb; do dpkg-deb -f "$deb"; printf 'Filename: ./%s\nSize: %s\nSHA256: %.64s\n\n' "$deb" "$(stat -c %s "$deb")" "$(sha256sum "$deb")"; done >Packages`
-	dir := root + "-downloads" // It is deleted with the root.
-	_, err = run(".", nil, "sh", "-ec", script, dir, root, filepath.Dir(packages[0]), releasesURL)
+	dir := filepath.Join(sharedDir, "apt")
+	_, err = run(".", nil, "sh", "-ec", script, dir, root)
 	return dir, err
 })
 
-// bareDebian boots a fresh Debian without Go, containerd and nftables. It has no network, and serves
-// downloads to itself.
+// bareDebian boots a fresh Debian without Go, containerd and nftables. It has no network, and serves the releases to itself.
 func bareDebian(t *testing.T) *bed {
 	t.Helper()
 	need.Root(t)
-	need.Programs(t, "debootstrap", "busybox", "dpkg-deb", "git")
-	srv, err := downloads()
-	if err != nil {
-		t.Fatal(err)
-	}
-	root, _ := freshRoot() // downloads has checked the error.
-	b := bootSystemd(t, "BED_ROOT="+root, "BED_MOUNTS="+srv+":/srv")
+	need.Programs(t, "debootstrap", "busybox")
+	b := bootSystemd(t, "BED_ROOT="+must(t, freshRoot), "BED_MOUNTS="+must(t, releases)+":/srv/www\n"+must(t, aptSource)+":/srv/apt")
 	b.env = []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "TMPDIR=/tmp"}
 	busybox, _ := exec.LookPath("busybox") // need has found it.
 	b.run("sh", "-ec", `ip link add eth0 type veth peer name wire; ip link set wire up; ip link set eth0 up
@@ -69,25 +55,26 @@ func bareDebian(t *testing.T) *bed {
 		rm -f /etc/apt/sources.list.d/*; echo 'deb [trusted=yes] copy:/srv/apt ./' >/etc/apt/sources.list
 		dpkg --purge containerd runc nftables; apt-get update; apt-get install -y --no-install-recommends curl; rm -r /var/lib/apt/lists/*
 		mkdir /var/lib/docker; mount -t tmpfs tmpfs /var/lib/docker
-		$0 httpd -p 127.0.0.1:8000 -h /srv`, b.put(busybox))
+		$0 httpd -p 127.0.0.1:8000 -h /srv/www`, b.put(busybox))
 	return b
 }
 
 // TestInstallScript installs behind apt's locks, upgrades a member, and purges.
 func TestInstallScript(t *testing.T) {
+	t.Parallel()
 	b := bareDebian(t)
-	b.typesLogged(1, strings.Replace(installCommand("v0.2.0"), "sudo ", "", 1), installCommand("v0.2.0"))
-	b.typesLocked(installCommand("v0.2.0-rc.1"), "/var/lib/apt/lists/lock", "/var/lib/dpkg/lock-frontend", "/var/cache/apt/archives/lock")
+	b.typesLogged(1, strings.Replace(installCommand(newVersion), "sudo ", "", 1), installCommand(newVersion))
+	b.typesLocked(installCommand(candidateVersion), "/var/lib/apt/lists/lock", "/var/lib/dpkg/lock-frontend", "/var/cache/apt/archives/lock")
 	agent := b.pidOfAgent()
-	b.typesLogged(0, installCommand("v0.2.0-rc.1"), "sudo stellar cluster init --network auto")
+	b.typesLogged(0, installCommand(candidateVersion), "sudo stellar cluster init --network auto")
 	if b.pidOfAgent() != agent {
 		t.Error("the same version has restarted the agent")
 	}
 	b.types("sudo stellar cluster init --network auto; sudo nft list ruleset; cp -r /usr/share/stellar/examples/blog .; test -f blog/compose.yaml")
 
-	b.typesLogged(0, installCommand("v0.2.0"), "sudo stellar status --wait")
+	b.typesLogged(0, installCommand(newVersion), "sudo stellar status --wait")
 	b.types("sudo stellar status --wait")
-	b.typesLogged(1, installCommand("v0.2.0-rc.1"), "newer")
+	b.typesLogged(1, installCommand(candidateVersion), "newer")
 	if got := b.run("dpkg-query", "--show", "stellar"); got != "stellar\t0.2.0\n" || b.pidOfAgent() == agent {
 		t.Errorf("after the upgrade: %q, and the agent %s was %s", got, b.pidOfAgent(), agent)
 	}
@@ -101,6 +88,7 @@ func TestInstallScript(t *testing.T) {
 
 // TestInstallScriptRPM installs and upgrades with a real rpm that demands signatures, as version 6 does.
 func TestInstallScriptRPM(t *testing.T) {
+	t.Parallel()
 	b := bareDebian(t)
 	// The script chooses the .rpm if apt is missing and rpm's database lists rpm itself.
 	dir := t.TempDir()
@@ -111,18 +99,18 @@ func TestInstallScriptRPM(t *testing.T) {
 	b.run("sh", "-ec", `apt-get update; apt-get install -y containerd nftables; systemctl start containerd; rm /usr/bin/apt-get
 		rpm -i "$0"; mkdir -p /etc/rpm; echo '%_pkgverify_level all' >/etc/rpm/macros.verify`, b.put(dir+"/rpm.rpm"))
 
-	b.typesLogged(0, installCommand("v0.2.0-rc.1"), ".rpm", "sudo stellar cluster init --network auto")
-	b.typesLogged(0, installCommand("v0.2.0-rc.1"), "already installed")
+	b.typesLogged(0, installCommand(candidateVersion), ".rpm", "sudo stellar cluster init --network auto")
+	b.typesLogged(0, installCommand(candidateVersion), "already installed")
 	b.types("sudo stellar cluster init --network auto; test -f /usr/share/stellar/examples/blog/compose.yaml")
 	agent := b.pidOfAgent()
-	b.typesLogged(0, installCommand("v0.2.0"), "sudo stellar status --wait")
+	b.typesLogged(0, installCommand(newVersion), "sudo stellar status --wait")
 	b.types("sudo stellar status --wait")
-	b.typesLogged(1, installCommand("v0.2.0-rc.1"), "newer")
+	b.typesLogged(1, installCommand(candidateVersion), "newer")
 	if got := b.run("rpm", "-q", "--queryformat", "%{VERSION}", "stellar"); got != "0.2.0" || b.pidOfAgent() == agent {
 		t.Errorf("after the upgrade: %q, and the agent %s was %s", got, b.pidOfAgent(), agent)
 	}
 	b.removesWithExit("sudo /usr/lib/stellar/setup purge", "rpm", "-e", "stellar")
-	b.typesLogged(0, installCommand("v0.2.0"))
+	b.typesLogged(0, installCommand(newVersion))
 	b.run("sh", "-ec", "/usr/lib/stellar/setup purge; rpm -e stellar; test ! -e /usr/share/stellar")
 }
 
@@ -178,6 +166,7 @@ const unpackDocker = `cd /root; apt-get install -y libdevmapper1.02.1
 // TestInstallScriptBesideDocker: Docker's packages, processes and containers stay as they are, and a new
 // container with the label gets a network.
 func TestInstallScriptBesideDocker(t *testing.T) {
+	t.Parallel()
 	for name, install := range map[string][]string{
 		"docker.io":        {"apt-get install -y --no-install-recommends docker.io; systemctl start docker"},
 		"containerd.io":    {repackDocker, "containerd.io", "docker-ce"},
@@ -185,6 +174,7 @@ func TestInstallScriptBesideDocker(t *testing.T) {
 		"without packages": {unpackDocker},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			b := bareDebian(t)
 			b.run("apt-get", "update")
 			b.run(append([]string{"sh", "-ec"}, install...)...)
@@ -193,7 +183,7 @@ func TestInstallScriptBesideDocker(t *testing.T) {
 			const state = `dpkg-query --show | grep -E 'docker|containerd|runc|moby'; pgrep -x dockerd; pgrep -x containerd; docker inspect -f '{{.State.Pid}}' old`
 			before := b.run("sh", "-c", state)
 
-			out := b.types(installCommand("v0.2.0"))
+			out := b.types(installCommand(newVersion))
 			t.Log(out)
 			for line := range strings.Lines(out) {
 				if strings.HasPrefix(line, "  sudo ") {
@@ -207,7 +197,7 @@ func TestInstallScriptBesideDocker(t *testing.T) {
 				return err
 			})
 			if name != "without packages" { // By hand, apt also installs what the package recommends.
-				b.run("sh", "-ec", "apt-get purge -y stellar; apt-get install -y /srv/v0.2.0/*.deb")
+				b.run("sh", "-ec", "apt-get purge -y stellar; apt-get install -y /srv/www/v0.2.0/*.deb")
 			}
 			if after := b.run("sh", "-c", state); after != before {
 				t.Errorf("Docker before:\n%safter:\n%s", before, after)

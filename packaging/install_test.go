@@ -13,11 +13,12 @@ import (
 // commands, upgrade, removal, purge. What runs keeps its network through all but
 // the last, which leaves nothing.
 func TestInstall(t *testing.T) {
+	t.Parallel()
 	b := boot(t)
-	new := b.put(debs(t)[1])
+	new := b.put(packageOf(t, newVersion, "deb"))
 	b.registry()
 	before := b.traces()
-	container, addr, ready, _ := b.follow(readmeCommands(t))
+	container, addr, ready := b.follow(readmeCommands(t))
 	if ready != "held" {
 		t.Errorf("READY is %q under the unit's restrictions, want held", ready)
 	}

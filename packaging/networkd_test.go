@@ -83,8 +83,9 @@ kill $! && wait $!
 // TestNetworkdLeavesRoutes: a networkd that manages the uplink starts anew while there is
 // no agent, and the routes to the other nodes stay, since the package has told it so.
 func TestNetworkdLeavesRoutes(t *testing.T) {
+	t.Parallel()
 	b := boot(t)
-	b.run("apt-get", "install", "-y", "-q", b.put(debs(t)[0]))
+	b.run("apt-get", "install", "-y", "-q", b.put(packageOf(t, oldVersion, "deb")))
 	b.run("stellar", "cluster", "init")
 	routes := func() string { return b.run("ip", "route", "show", "proto", "stellar") }
 	wait.Until(t, "the agent's own route", func() error {

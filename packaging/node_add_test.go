@@ -23,13 +23,9 @@ import (
 
 // freshRoot is a Debian that debootstrap has made, unpacked once.
 var freshRoot = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "stellar-debian-")
-	if err != nil {
-		return "", err
-	}
-	leftovers = append(leftovers, dir)
-	_, err = run(".", nil, "./bed.sh", "debian", dir+"/root")
-	return dir + "/root", err
+	dir := filepath.Join(sharedDir, "debian")
+	_, err := run(".", nil, "./bed.sh", "debian", dir)
+	return dir, err
 })
 
 // twoDebians boots two fresh Debians on one link, both with the host name "bed". The user admin of
@@ -38,10 +34,7 @@ func twoDebians(t *testing.T, mounts ...string) (server, machine *bed) {
 	t.Helper()
 	need.Root(t)
 	need.Programs(t, "debootstrap", "busybox")
-	root, err := freshRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := must(t, freshRoot)
 	server, machine = bootSystemd(t, "BED_ROOT="+root, "BED_MOUNTS="+strings.Join(mounts, "\n")), bootSystemd(t, "BED_ROOT="+root)
 	if _, err := run(".", nil, "ip", "link", "add", "eth0", "netns", strconv.Itoa(server.pid), "type", "veth", "peer", "name", "eth0", "netns", strconv.Itoa(machine.pid)); err != nil {
 		t.Fatal(err)
@@ -181,16 +174,20 @@ const trustLink = "sudo stellar cluster set encrypt=remote"
 // TestNodeAdd: one fresh Debian gets the package, and adds another. That one is then upgraded by a
 // package, and installed and removed in each format.
 func TestNodeAdd(t *testing.T) {
+	t.Parallel()
 	server, machine := twoDebians(t)
-	server.typesLogged(0, "sudo apt-get install -y "+server.put(debs(t)[0]), "sudo stellar cluster init")
+	server.typesLogged(0, "sudo apt-get install -y "+server.put(packageOf(t, oldVersion, "deb")), "sudo stellar cluster init")
 	server.types("sudo stellar cluster init; " + trustLink + "; echo '# of the server' | sudo tee -a /etc/stellar/config.toml")
 	before := machine.ourTraces()
 
 	machine.run("sh", "-ec", "systemctl stop containerd; rm -f /run/containerd/containerd.sock; mv /usr/bin/containerd /root")
 	server.typesLogged(7, "sudo stellar node add two --name two", "containerd is not installed", "`stellar node add two --name two --yes`")
 	machine.run("sh", "-ec", "mv /root/containerd /usr/bin; systemctl start containerd")
-	foreign := server.put(packageOf(t, "v0.1.0", "deb", "ARCH=riscv64")) // only its label is
-	server.typesLogged(7, "sudo stellar node add two --name two --package "+foreign, "wrong architecture", "riscv64")
+	foreign, err := pack("..", must(t, builtPrograms), t.TempDir(), []string{"VERSION=" + oldVersion, "ARCH=riscv64"}, "deb") // Only its label differs.
+	if err != nil {
+		t.Fatal(err)
+	}
+	server.typesLogged(7, "sudo stellar node add two --name two --package "+server.put(foreign), "wrong architecture", "riscv64")
 	server.typesLogged(7, "sudo stellar node add two", "already has a node named bed", "--name")
 	machine.same(before, machine.ourTraces())
 
@@ -217,7 +214,7 @@ func TestNodeAdd(t *testing.T) {
 	}
 
 	// Without a terminal, dpkg fails if it wants to ask about the configuration.
-	machine.run("sh", "-ec", "touch /usr/lib/stellar/stale; echo usr/lib/stellar/stale >>/usr/lib/stellar/installed; apt-get install -y "+machine.put(debs(t)[1]))
+	machine.run("sh", "-ec", "touch /usr/lib/stellar/stale; echo usr/lib/stellar/stale >>/usr/lib/stellar/installed; apt-get install -y "+machine.put(packageOf(t, newVersion, "deb")))
 	machine.run("sh", "-ec", "test ! -e /usr/lib/stellar/stale; test ! -e /usr/lib/stellar/installed; stellar wait ready")
 	if machine.run("cat", "/etc/stellar/config.toml") != config || machine.pidOfAgent() == agent {
 		t.Error("the package has changed the configuration, or left the old agent running")
@@ -228,13 +225,14 @@ func TestNodeAdd(t *testing.T) {
 	machine.run("apt-get", "purge", "-y", "stellar")
 	machine.same(before, machine.ourTraces())
 
-	for _, format := range []struct{ file, upgrade, remove string }{
-		{debs(t)[0], debs(t)[1], "apt-get purge -y stellar"},
-		{packageOf(t, "v0.1.0", "rpm"), packageOf(t, "v0.2.0", "rpm"), "/usr/lib/stellar/setup purge; rpm -e stellar"},
-		{packageOf(t, "v0.1.0", "tar"), packageOf(t, "v0.2.0", "tar"), "/usr/lib/stellar/setup uninstall --purge"},
+	for _, format := range []struct{ extension, remove string }{
+		{"deb", "apt-get purge -y stellar"},
+		{"rpm", "/usr/lib/stellar/setup purge; rpm -e stellar"},
+		{"tar.gz", "/usr/lib/stellar/setup uninstall --purge"},
 	} {
-		server.typesLogged(0, "sudo stellar node add two --name two --role node --package "+server.put(format.file), "direct to two")
-		server.typesLogged(0, "sudo stellar node add two --package "+server.put(format.upgrade), "direct to two")
+		first, upgrade := server.put(packageOf(t, oldVersion, format.extension)), server.put(packageOf(t, newVersion, format.extension))
+		server.typesLogged(0, "sudo stellar node add two --name two --role node --package "+first, "direct to two")
+		server.typesLogged(0, "sudo stellar node add two --package "+upgrade, "direct to two")
 		machine.run("sh", "-ec", "grep -q ^0.2.0 /usr/share/stellar/release; systemctl is-enabled stellar stellar-dns")
 		machine.leaves()
 		machine.run("sh", "-ec", format.remove)
@@ -245,6 +243,7 @@ func TestNodeAdd(t *testing.T) {
 
 // TestMakeInstall is TestNodeAdd's main path from a clone of HEAD, with the new node in routed mode.
 func TestMakeInstall(t *testing.T) {
+	t.Parallel()
 	dirs, err := run(".", nil, "go", "env", "GOROOT", "GOMODCACHE", "GOCACHE")
 	if err != nil {
 		t.Fatal(err)
@@ -272,20 +271,17 @@ func TestMakeInstall(t *testing.T) {
 // TestNodeAddInstallsRequirements follows the hint for a machine without containerd and nftables.
 // Its rpm demands signatures, as version 6 does by default.
 func TestNodeAddInstallsRequirements(t *testing.T) {
+	t.Parallel()
 	server, machine := twoDebians(t)
-	server.types("sudo apt-get install -y " + server.put(debs(t)[0]) + "; sudo stellar cluster init; " + trustLink)
+	server.types("sudo apt-get install -y " + server.put(packageOf(t, oldVersion, "deb")) + "; sudo stellar cluster init; " + trustLink)
 	// The machine has no network, so the distribution's packages come from a directory.
-	download := exec.CommandContext(t.Context(), "sh", "-ec", `apt-get download containerd nftables
-		for deb in *.deb; do dpkg-deb -f "$deb"; printf 'Filename: ./%s\nSize: %s\nSHA256: %.64s\n\n' "$deb" "$(stat -c %s "$deb")" "$(sha256sum "$deb")"; done >Packages
-		cp ./* "$0"`, machine.path("/srv"))
-	download.Dir = t.TempDir() // apt resolves its directory to a path of this machine
-	if out, err := download.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if _, err := run(must(t, aptSource), nil, "sh", "-ec", `cp Packages containerd_*.deb nftables_*.deb "$0"`, machine.path("/srv")); err != nil {
+		t.Fatal(err)
 	}
 	machine.run("sh", "-ec", `dpkg --purge containerd nftables; rm -f /run/containerd/containerd.sock /etc/apt/sources.list.d/*
 		echo 'deb [trusted=yes] file:/srv ./' >/etc/apt/sources.list
 		mkdir -p /etc/rpm; echo '%_pkgverify_level all' >/etc/rpm/macros.verify`)
-	rpm := server.put(packageOf(t, "v0.1.0", "rpm"))
+	rpm := server.put(packageOf(t, oldVersion, "rpm"))
 	add := "stellar node add two --name two --package " + rpm
 	server.typesLogged(7, "sudo "+add, "to install containerd and nftables from its distribution: `"+add+" --yes`")
 	server.typesLogged(0, "sudo "+add+" --yes", "Installing containerd and nftables", "direct to two")

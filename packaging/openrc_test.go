@@ -4,7 +4,6 @@ package packaging
 
 import (
 	"errors"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -28,17 +27,12 @@ printf '#!/sbin/openrc-run\nsupervisor=supervise-daemon\ncommand=/usr/bin/contai
 printf '#!/sbin/openrc-run\nstart() { stellar version >/run/seen-by-docker 2>&1 || true; }\n' >/etc/init.d/docker
 chmod +x /etc/init.d/*; rc-update add containerd default; rc-update add docker default; openrc default`
 
-// bootOpenRC starts an openRCMachine that serves the archives of v0.1.0 and v0.2.0 to itself.
+// bootOpenRC starts an openRCMachine that serves the releases to itself.
 func bootOpenRC(t *testing.T) *bed {
 	t.Helper()
 	need.Root(t)
 	need.Programs(t, "busybox", "curl", "pgrep")
-	openrc, srv := testx.Unpacked(t, "openrc"), t.TempDir()
-	const releases = `for v in v0.1.0 v0.2.0; do VERSION=$v ./pack.sh "$1" "$0/$v" tar; ./assets.sh "$0/$v" "$2$v"; done`
-	if _, err := run(".", nil, "sh", "-ec", releases, srv, filepath.Dir(debs(t)[0]), releasesURL); err != nil {
-		t.Fatal(err)
-	}
-	b := startBed(t, "sh", "BED_NO_SYSTEMD=1", "BED_MOUNTS="+srv+":/srv\n"+openrc+":/mnt")
+	b := startBed(t, "sh", "BED_NO_SYSTEMD=1", "BED_MOUNTS="+must(t, releases)+":/srv\n"+testx.Unpacked(t, "openrc")+":/mnt")
 	b.env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "TMPDIR=/tmp"}
 	b.run("sh", "-ec", openRCMachine)
 	return b
@@ -52,10 +46,11 @@ func (b *bed) pidsOf(command string) string {
 
 // TestOpenRC installs, restarts, upgrades and removes Stellar on a machine with OpenRC.
 func TestOpenRC(t *testing.T) {
+	t.Parallel()
 	b := bootOpenRC(t)
 	install := func(version string) string { return strings.Replace(installCommand(version), "sudo ", "", 1) }
 	sh := func(script string) { t.Helper(); t.Logf("# %s\n%s", script, b.run("sh", "-ec", script)) }
-	sh(install("v0.1.0") + "; stellar cluster init --network auto; stellar status --wait")
+	sh(install(oldVersion) + "; stellar cluster init --network auto; stellar status --wait")
 	sh("usermod -aG stellar admin; su admin -c 'stellar node ls'")
 
 	dns := b.pidsOf("dns serve")
@@ -63,13 +58,13 @@ func TestOpenRC(t *testing.T) {
 		script   string
 		restarts bool
 	}{
-		{install("v0.1.0"), false},
+		{install(oldVersion), false},
 		{"rc-service stellar reload; rc-service containerd restart", false},
 		{"rc-service stellar restart", true},
 		{"rc-service stellar stop; stellar version | grep 'no answer'; rc-service stellar start", true},
 		{"kill -KILL $(pgrep -f '^/usr/bin/stellar agent')", true},
 		{"openrc off; openrc default; for engine in containerd docker; do grep 'Agent: *v0' /run/seen-by-$engine; done", true},
-		{install("v0.2.0") + "; grep ^0.2.0 /usr/share/stellar/release", true},
+		{install(newVersion) + "; grep ^0.2.0 /usr/share/stellar/release", true},
 	} {
 		agent := b.pidsOf("agent")
 		sh(step.script + "; stellar wait ready")
@@ -95,17 +90,17 @@ func TestOpenRC(t *testing.T) {
 		return nil
 	})
 	// Docker is still in the runlevel boot, so a new installation adds the agent there.
-	sh(install("v0.2.0") + "; stellar status --wait; test -L /etc/runlevels/boot/stellar")
+	sh(install(newVersion) + "; stellar status --wait; test -L /etc/runlevels/boot/stellar")
 	sh(`/usr/lib/stellar/setup uninstall --purge; test ! -e /var/lib/stellar; test ! -e /var/log/stellar.log; test -z "$(nft list tables | grep stellar)"`)
 
 	t.Log("a script of the machine's owner is used and kept")
 	sh(`printf '#!/sbin/openrc-run\nsupervisor=supervise-daemon\ncommand=/usr/bin/stellar\ncommand_args=agent\n' | tee /tmp/own >/etc/init.d/stellar
-		chmod +x /etc/init.d/stellar; ` + install("v0.2.0") + "; /usr/lib/stellar/setup uninstall; cmp /tmp/own /etc/init.d/stellar; rm /etc/init.d/stellar")
+		chmod +x /etc/init.d/stellar; ` + install(newVersion) + "; /usr/lib/stellar/setup uninstall; cmp /tmp/own /etc/init.d/stellar; rm /etc/init.d/stellar")
 
 	t.Log("without a service manager, the commands that install.sh prints install Stellar")
-	sh("cd /tmp; mv /run/openrc/softlevel .; " + install("v0.2.0") + " 2>&1 | sed -n 's/sudo //; s/^  //p' | sh -e")
+	sh("cd /tmp; mv /run/openrc/softlevel .; " + install(newVersion) + " 2>&1 | sed -n 's/sudo //; s/^  //p' | sh -e")
 	sh("/usr/bin/stellar agent --init >/dev/null 2>&1 & stellar wait ready")
 
 	t.Log("OpenRC starts no second agent beside that one")
-	sh("mv /tmp/softlevel /run/openrc; " + install("v0.2.0") + " 2>&1 | grep 'outside OpenRC'")
+	sh("mv /tmp/softlevel /run/openrc; " + install(newVersion) + " 2>&1 | grep 'outside OpenRC'")
 }

@@ -14,6 +14,7 @@ import (
 // TestHostNamesUnderUnits: the packaged agent registers the domain with a systemd-resolved that
 // is installed later, by the real bus policy and beside a networkd that matches every link.
 func TestHostNamesUnderUnits(t *testing.T) {
+	t.Parallel()
 	need.Programs(t, "busybox", "iptables", "curl")
 	files := filepath.Join(testx.ResolvedFiles(t), "root")
 	lan := testx.NewLAN(t, 0).Outside

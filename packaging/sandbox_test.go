@@ -39,8 +39,9 @@ const maxExposure = 3.9
 // TestSandbox takes the restrictions that systemd has really put on the agent,
 // and runs tests of whole nodes with agents under just these.
 func TestSandbox(t *testing.T) {
+	t.Parallel()
 	b := boot(t)
-	b.run("apt-get", "install", "-y", "-q", b.put(debs(t)[0]))
+	b.run("apt-get", "install", "-y", "-q", b.put(packageOf(t, oldVersion, "deb")))
 	b.score()
 	b.scheduling()
 	tool := filepath.Join(t.TempDir(), "sandbox")
