@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -19,10 +18,6 @@ import (
 // that is left.
 func TestLeaderKill(t *testing.T) {
 	simulate(t, func(t *testing.T) { killLeaders(newBed(t, nil), 10) })
-}
-
-func BenchmarkLeaderKill(b *testing.B) {
-	bench.Time(b, "leader killed to next commit, worst of 20", killLeaders(newTCPBed(b, nil), 20))
 }
 
 // killLeaders kills one leader after another, and returns the longest time to the next commit.
@@ -79,11 +74,6 @@ func testHungLeader(t *testing.T) {
 
 // TestHandOver: a leader that stops orderly has given its leadership away.
 func TestHandOver(t *testing.T) { simulate(t, testHandOver) }
-
-func BenchmarkHandOver(b *testing.B) {
-	_, took := stopLeader(newTCPBed(b, nil))
-	bench.Time(b, "leader stopped to next commit", took)
-}
 
 // stopLeader forms a cluster and stops its leader. It returns that node and the time to the
 // next commit.

@@ -15,7 +15,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -168,10 +167,6 @@ func TestFollowerHearsAtOnce(t *testing.T) {
 	})
 }
 
-func BenchmarkFollowerLag(b *testing.B) {
-	bench.Time(b, "proposal to a follower's view, worst of 10", followerLag(newTCPBed(b, nil)))
-}
-
 // followerLag returns the longest time from a proposal until a follower has applied it.
 func followerLag(b *bed) (worst time.Duration) {
 	t := b.t
@@ -220,14 +215,6 @@ func TestFollowerGoesToAnotherServer(t *testing.T) {
 	}
 }
 
-func BenchmarkFollowerFailover(b *testing.B) {
-	for _, c := range serverLosses {
-		b.Run(c.name, func(b *testing.B) {
-			bench.Time(b, "server "+c.name+" to a follower's next commit", loseServer(newTCPBed(b, nil), c.lose))
-		})
-	}
-}
-
 // loseServer takes a follower's server away, and returns the time until the follower commits
 // through another.
 func loseServer(b *bed, lose func(*bed, *member1)) time.Duration {
@@ -261,10 +248,6 @@ func TestFollowerTooSlow(t *testing.T) {
 			t.Errorf("a proposal waited %s for a follower that does not read", took)
 		}
 	})
-}
-
-func BenchmarkStalledFollower(b *testing.B) {
-	bench.Time(b, "proposal beside a stalled follower, worst of 50", stallFollower(b, newTCPBed))
 }
 
 // stallFollower keeps a follower from reading, and returns the slowest proposal meanwhile.

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -212,12 +211,4 @@ func TestHCLog(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, &buf)
 		}
 	}
-}
-
-// reportPercentiles reports p50 and p99 in microseconds.
-func reportPercentiles(b *testing.B, took []time.Duration) {
-	slices.Sort(took)
-	at := func(p int) float64 { return float64(took[min(len(took)-1, len(took)*p/100)].Microseconds()) }
-	b.ReportMetric(at(50), "p50-µs")
-	b.ReportMetric(at(99), "p99-µs")
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/ipam"
 )
 
@@ -22,12 +21,6 @@ func testHint(t *testing.T) {
 	if worst := max(slices.Max(lags), forwarded); worst >= hintCommitTimeout/2 {
 		t.Errorf("a node waited for the commit timeout: lags %v, forwarded lease %s", lags, forwarded)
 	}
-}
-
-func BenchmarkHint(b *testing.B) {
-	lags, forwarded := hintLags(b, newTCPBed, 100)
-	bench.Time(b, "first to last of four nodes applying an entry, p50", lags[len(lags)/2])
-	bench.Time(b, "forwarded lease", forwarded)
 }
 
 // hintCommitTimeout delays the library's own message by 2 to 4 s.

@@ -328,20 +328,3 @@ func waitFor(t testing.TB, ok func() bool) {
 		return nil
 	})
 }
-
-func BenchmarkProposeSerial(b *testing.B) {
-	cfg := testConfig(b.TempDir())
-	mustInit(b, cfg)
-	r := mustRun(b, cfg)
-	sub := testSubnet(b, r.Store)
-	took := make([]time.Duration, 0, b.N)
-	for i := 0; b.Loop(); i++ {
-		begin := time.Now()
-		mustPropose(b, r.Store, ipam.Envelope{
-			Request:  ipam.RequestID{Node: testNode, Seq: uint64(i + 1)},
-			Commands: []ipam.Command{bind(sub, 2+i%1000, "x"), ipam.ReleaseLease{Fence: sub.Fence(), Addr: bind(sub, 2+i%1000, "x").Addr, Owner: owner("x")}},
-		})
-		took = append(took, time.Since(begin))
-	}
-	reportPercentiles(b, took)
-}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
-	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -186,66 +184,5 @@ func (run boundedRun) test(t *testing.T) {
 	}
 	if st := store.Stats(); st.SnapshotIndex == 0 {
 		t.Error("no snapshot was taken")
-	}
-}
-
-func BenchmarkBind(b *testing.B) {
-	h := realHolder(b, b.TempDir())
-	var took []time.Duration
-	var bound []ipam.Owner
-	for i := 0; b.Loop(); i++ {
-		o := owner(strconv.Itoa(i))
-		begin := time.Now()
-		if _, err := h.Bind(context.Background(), BindRequest{Owner: o}); err != nil {
-			b.Fatal(err)
-		}
-		took = append(took, time.Since(begin))
-		bound = append(bound, o)
-		if len(bound) == 900 { // make room without waiting for the cool-down
-			b.StopTimer()
-			for _, o := range bound {
-				if err := h.Release(context.Background(), o); err != nil {
-					b.Fatal(err)
-				}
-			}
-			bound = bound[:0]
-			h.mu.Lock()
-			for a, l := range h.leases {
-				if l.proposal == nil {
-					l.released -= int64(h.cfg.CoolDown)
-					h.picker.Free(a)
-				}
-			}
-			h.mu.Unlock()
-			b.StartTimer()
-		}
-	}
-	slices.Sort(took)
-	b.ReportMetric(float64(took[len(took)/2].Microseconds()), "p50-µs")
-	b.ReportMetric(float64(took[len(took)*99/100].Microseconds()), "p99-µs")
-}
-
-// BenchmarkMemory is what the holder of a full /20 keeps in memory besides the replica.
-func BenchmarkMemory(b *testing.B) {
-	heap := func() uint64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	for b.Loop() {
-		store := newFakeStore(b, 20)
-		n := newNode(b, store)
-		leases := 0
-		for ; leases < 4093; leases++ {
-			if _, err := n.Bind(context.Background(), BindRequest{Owner: owner(fmt.Sprintf("%064d", leases))}); err != nil {
-				b.Fatal(err)
-			}
-		}
-		full := heap()
-		n.stop()
-		n.Holder, n.done = nil, nil
-		store.requests = nil
-		b.ReportMetric(float64(full-heap())/float64(leases), "B/lease")
 	}
 }

@@ -524,20 +524,3 @@ func FuzzOpen(f *testing.F) {
 		}
 	})
 }
-
-func BenchmarkAppendSerial(b *testing.B) {
-	j, _ := mustOpen(b, filepath.Join(b.TempDir(), "j"), Options{})
-	for i := 0; b.Loop(); i++ {
-		mustAppend(b, j, bindRecord(i%1000))
-	}
-}
-
-func BenchmarkAppend64(b *testing.B) {
-	j, _ := mustOpen(b, filepath.Join(b.TempDir(), "j"), Options{})
-	b.SetParallelism(32)
-	b.RunParallel(func(pb *testing.PB) {
-		for i := 0; pb.Next(); i++ {
-			mustAppend(b, j, bindRecord(i%1000))
-		}
-	})
-}

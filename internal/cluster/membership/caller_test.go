@@ -4,10 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
-	"stellar.io/stellar/internal/cluster/peer"
-	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/internal/testx/lone"
 	"stellar.io/stellar/ipam"
 )
@@ -40,16 +37,4 @@ func testRecord(t *testing.T) {
 	want("removed", stranger, peerapi.Removed)
 	lone.Propose(t, p.Store, ipam.RaiseGeneration{Generation: 3})
 	want("removed, and others claim", stranger, peerapi.Removed)
-}
-
-// BenchmarkRights is what a request costs for the judgement of who sent it.
-func BenchmarkRights(b *testing.B) {
-	n := loneNode(b)
-	p, _ := runStore(b, n)
-	other := peer.Peer{Identity: pki.Identity{Node: n.id.ID, Name: "a", Role: pki.RoleServer, Raft: true}, Protocol: peer.API, Inbound: true, Generation: 1}
-	for b.Loop() {
-		if c := p.rights(other); c.Role != api.RoleServer || c.Membership != "" {
-			b.Fatal(c)
-		}
-	}
 }

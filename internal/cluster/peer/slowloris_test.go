@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -133,21 +132,6 @@ func TestHandshakeTimeout(t *testing.T) {
 		_ = c.Close()
 	}
 	waitFor(t, "no pending handshakes", func() bool { return pendings(p) == 0 })
-}
-
-func BenchmarkSlowloris(b *testing.B) {
-	var worst time.Duration
-	for _, spread := range []bool{false, true} {
-		s := newSlowloris(b)
-		closeAll := s.stall(spread)
-		for range 10 {
-			begin := time.Now()
-			s.connect()
-			worst = max(worst, time.Since(begin))
-		}
-		closeAll()
-	}
-	bench.Time(b, "handshake among 200 stalled ones, worst", worst)
 }
 
 func pendings(p *Port) int {

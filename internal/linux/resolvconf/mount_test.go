@@ -162,20 +162,3 @@ func TestMountRefusesHost(t *testing.T) {
 		t.Errorf("mounted for the host: %v", err)
 	}
 }
-
-// BenchmarkMount measures the mounts for one new container.
-func BenchmarkMount(b *testing.B) {
-	dir := folder(b, map[string]string{"etc/hosts": "", "etc/resolv.conf": ""})
-	for b.Loop() {
-		b.StopTimer()
-		p := start(b, dir, false)
-		p.enter()
-		b.StartTimer()
-		if _, err := mounter().Mount(b.Context(), wanted(p.pid)); err != nil {
-			b.Fatal(err)
-		}
-		b.StopTimer()
-		_ = p.in.Close() // ends the process
-		b.StartTimer()
-	}
-}

@@ -9,8 +9,6 @@ import (
 	"stellar.io/stellar/internal/cluster/admin"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/service/leases"
-	"stellar.io/stellar/internal/testx/bench"
-	"stellar.io/stellar/internal/testx/cpu"
 	"stellar.io/stellar/ipam"
 )
 
@@ -93,17 +91,6 @@ func describer(t testing.TB, nodes, owners int) func() {
 func TestDescribeCluster(t *testing.T) {
 	t.Parallel()
 	describer(t, 64, 500)()
-}
-
-// BenchmarkDescribeCluster measures one refresh of an open page, garbage collection included.
-func BenchmarkDescribeCluster(b *testing.B) {
-	const rounds = 20
-	describe := describer(b, 1024, 10000)
-	start := cpu.Used()
-	for range rounds {
-		describe()
-	}
-	bench.Time(b, "processor time to list 1,024 nodes and 10,000 endpoints", (cpu.Used()-start)/rounds)
 }
 
 func TestReplicated(t *testing.T) {

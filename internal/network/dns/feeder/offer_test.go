@@ -1,10 +1,8 @@
 package feeder
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"net/netip"
-	"slices"
 	"testing"
 
 	"stellar.io/stellar/internal/network/dns/zone"
@@ -61,23 +59,5 @@ func (c *churn) changeInput(e *Endpoint) {
 		fence := fenceAt("172.16.0.2")
 		c.try(ipam.BindLease{Fence: fence, Addr: e.Addr, Owner: e.Owner},
 			ipam.SetService{Fence: fence, Addr: e.Addr, Owner: e.Owner, Service: ipam.Service{Name: "db", Port: 80, Ready: c.flip()}})
-	}
-}
-
-// BenchmarkRefresh renames one of a node's 200 containers.
-func BenchmarkRefresh(b *testing.B) {
-	state, endpoints := ipam.New(), make([]Endpoint, 200)
-	a := NewAnnouncer(AnnouncerConfig{
-		Node: nodeA, View: func(fn func(*ipam.State)) { fn(state) },
-		Endpoints: func() ([]netip.Prefix, []Endpoint) { return nil, slices.Clone(endpoints) },
-	})
-	for i := range endpoints {
-		endpoints[i] = endpointAt(fmt.Sprintf("%064x", i), fmt.Sprint("172.16.1.", i))
-		a.SetSearch(endpoints[i].Addr, nil)
-	}
-	b.ReportAllocs()
-	for i := 0; b.Loop(); i++ {
-		endpoints[i%len(endpoints)].Names.Primary = fmt.Sprint("renamed-", i)
-		a.refresh(false)
 	}
 }

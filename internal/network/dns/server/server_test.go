@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,7 +17,6 @@ import (
 	"github.com/miekg/dns"
 
 	"stellar.io/stellar/internal/network/dns/zone"
-	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/internal/testx/dnstest"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -356,34 +354,6 @@ func TestOneAsksTooMuch(t *testing.T) {
 	}
 }
 
-// BenchmarkFlood measures a client's worst latency while another one sends 10,000
-// queries a second that the upstream does not answer.
-func BenchmarkFlood(b *testing.B) {
-	s, asked, c := stalledUpstream(b)
-	s.fillShare(c, asked)
-	raw := packQuery(b, "flood.example.com.")
-	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
-	var flood sync.WaitGroup
-	defer flood.Wait()
-	defer cancel()
-	flood.Go(func() {
-		for tick := time.Tick(time.Millisecond); ctx.Err() == nil; <-tick {
-			for range 10 {
-				_, _ = c.Write(raw)
-			}
-		}
-	})
-	var worst time.Duration
-	for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
-		m, took, err := s.ask("127.0.0.9", "db.default."+zone.Domain, dns.TypeA, "udp")
-		if err != nil || dnstest.Values(m.Answer) != "172.16.0.2" {
-			b.Fatalf("another client: %v %v", m, err)
-		}
-		worst = max(worst, took)
-	}
-	bench.Time(b, "DNS answer during another client's flood, worst", worst)
-}
-
 // TestLastZoneIsKept: a server that starts without an agent answers what was known last, and
 // denies nothing.
 func TestLastZoneIsKept(t *testing.T) {
@@ -412,19 +382,4 @@ func TestLastZoneIsKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	New(Config{StateFile: state}) // begins anew
-}
-
-func BenchmarkQuery(b *testing.B) {
-	s := New(Config{})
-	s.zone = someZone()
-	raw, err := new(dns.Msg).SetQuestion("db.default."+zone.Domain, dns.TypeA).Pack()
-	if err != nil {
-		b.Fatal(err)
-	}
-	q, buffer := new(query), make([]byte, maxQuestion)
-	b.ReportAllocs()
-	for b.Loop() {
-		*q = query{raw: raw, client: addr("172.16.0.3"), network: "udp", buffer: buffer}
-		s.first(q)
-	}
 }

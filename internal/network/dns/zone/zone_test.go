@@ -265,18 +265,3 @@ func TestNameOf(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkChange(b *testing.B) {
-	z := NewZone()
-	host := func(i int, name string) Host {
-		return Host{Addr: netip.AddrFrom4([4]byte{172, 16, byte(i >> 8), byte(i)}), Network: "default", Node: nodeA, Name: name, Services: []string{"all"}}
-	}
-	for i := range 10_000 {
-		z.Apply(Update{Hosts: []Host{host(i, fmt.Sprint("host-", i))}})
-	}
-	i := 0
-	for b.Loop() {
-		i++
-		z.Apply(Update{Hosts: []Host{host(i%10_000, fmt.Sprint("other-", i))}})
-	}
-}
