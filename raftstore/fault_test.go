@@ -20,8 +20,8 @@ func TestLeaderKill(t *testing.T) {
 	simulate(t, func(t *testing.T) { killLeaders(newBed(t, nil), 10) })
 }
 
-// killLeaders kills one leader after another, and returns the longest time to the next commit.
-func killLeaders(b *bed, kills int) (worst time.Duration) {
+// killLeaders kills one leader after another, and commits a lease after each kill.
+func killLeaders(b *bed, kills int) {
 	t := b.t
 	b.form(3, 3)
 	for i := range kills {
@@ -34,18 +34,15 @@ func killLeaders(b *bed, kills int) (worst time.Duration) {
 		}
 		sub := b.subnet(n.Store, n.id)
 		b.f.kill(old.host, b.hosts())
-		begin := time.Now()
 		b.retry(func() error {
 			_, err := n.Propose(within(t, 500*time.Millisecond), ipam.Envelope{Commands: []ipam.Command{bind(sub, 2+i, strconv.Itoa(i))}})
 			return err
 		})
-		worst = max(worst, time.Since(begin))
 		old.stop()
 		old.restart()
 		b.waitLeader(old)
 	}
 	b.same()
-	return worst
 }
 
 // TestHungLeader: a leader whose disk hangs says nothing any more, so another leads; when

@@ -244,15 +244,15 @@ func loseServer(b *bed, lose func(*bed, *member1)) time.Duration {
 func TestFollowerTooSlow(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		// A server without peers commits in no time on synctest's clock.
-		if took := stallFollower(t, newBed); took > 0 {
+		if took := stallFollower(t); took > 0 {
 			t.Errorf("a proposal waited %s for a follower that does not read", took)
 		}
 	})
 }
 
 // stallFollower keeps a follower from reading, and returns the slowest proposal meanwhile.
-func stallFollower(t testing.TB, makeBed func(testing.TB, func(*Config)) *bed) (worst time.Duration) {
-	b := makeBed(t, func(c *Config) { c.FollowLog = 8 })
+func stallFollower(t *testing.T) (worst time.Duration) {
+	b := newBed(t, func(c *Config) { c.FollowLog = 8 })
 	b.form(1, 1)
 	n, other := b.followOf(1), b.followOf(2)
 	l := b.nodes[0]

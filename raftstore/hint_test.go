@@ -17,7 +17,7 @@ import (
 func TestHint(t *testing.T) { simulate(t, testHint) }
 
 func testHint(t *testing.T) {
-	lags, forwarded := hintLags(t, newBed, 20)
+	lags, forwarded := hintLags(t, 20)
 	if worst := max(slices.Max(lags), forwarded); worst >= hintCommitTimeout/2 {
 		t.Errorf("a node waited for the commit timeout: lags %v, forwarded lease %s", lags, forwarded)
 	}
@@ -28,10 +28,10 @@ const hintCommitTimeout = 2 * time.Second
 
 // hintLags returns, sorted, how long after the first of four nodes the last one applied each
 // of count entries, and how long a forwarded lease took.
-func hintLags(t testing.TB, makeBed func(testing.TB, func(*Config)) *bed, count int) (lags []time.Duration, forwarded time.Duration) {
+func hintLags(t *testing.T, count int) (lags []time.Duration, forwarded time.Duration) {
 	var mu sync.Mutex
 	at := map[uint64][]time.Time{}
-	b := makeBed(t, func(c *Config) {
+	b := newBed(t, func(c *Config) {
 		c.CommitTimeout = hintCommitTimeout
 		c.OnApply = func(index uint64, _ []ipam.Delta) {
 			mu.Lock()

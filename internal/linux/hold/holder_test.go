@@ -127,11 +127,8 @@ func newLine(t testing.TB, r *bufio.Reader) *strings.Reader {
 }
 
 // TestHolderKilled: when the holder is killed, what it held runs on by itself.
-func TestHolderKilled(t *testing.T) { killHolder(t, 10) }
-
-// killHolder kills a holder of n processes, and returns how much later the last one ran.
-func killHolder(t testing.TB, n int) (slowest time.Duration) {
-	t.Helper()
+func TestHolderKilled(t *testing.T) {
+	const n = 10
 	cfg := holderConfig{Root: t.TempDir()}
 	var all []*parked
 	for i := range n {
@@ -156,9 +153,7 @@ func killHolder(t testing.TB, n int) (slowest time.Duration) {
 		if after < 0 {
 			t.Errorf("process %d ran %v before the kill", p.pid, -after)
 		}
-		slowest = max(slowest, after)
 	}
-	return slowest
 }
 
 // TestRefused: where ptrace is not permitted Status says so, and containers start.
