@@ -4,11 +4,9 @@ package web_test
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"testing"
 
-	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"stellar.io/stellar/api"
@@ -29,6 +27,7 @@ const collisions = `() => {
 
 // TestPageDiagram: clusters of several shapes are drawn whole, on a desktop and on a phone.
 func TestPageDiagram(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name                     string
 		public, nodes, home      int // home: nodes in each LAN behind a NAT
@@ -66,7 +65,6 @@ func TestPageDiagram(t *testing.T) {
 				for _, problem := range slices.Concat(wrong(p, collisions), wrong(p, sticksOut), p.Problems()) {
 					t.Errorf("width %d: %s", width, problem)
 				}
-				p.Save(filepath.Join(pictures, fmt.Sprintf("diagram-%s-%d.png", tt.name, width)), chromedp.FullScreenshot(100))
 			}
 		})
 	}
@@ -74,6 +72,7 @@ func TestPageDiagram(t *testing.T) {
 
 // TestPageDiagramKeys: the arrow keys select a machine, and updates keep the selection and the focus.
 func TestPageDiagramKeys(t *testing.T) {
+	t.Parallel()
 	f := cluster(4, 10)
 	base, _ := serve(t, f, "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)

@@ -41,6 +41,7 @@ type focused struct {
 
 // TestPageKeyboard: with Tab one gets everywhere, sees where one is, and out again.
 func TestPageKeyboard(t *testing.T) {
+	t.Parallel()
 	base, _ := serve(t, cluster(40, 300), "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
 	for _, view := range viewNames {
@@ -84,6 +85,7 @@ func TestPageKeyboard(t *testing.T) {
 
 // TestPageKeys: what is done with a mouse is done with keys.
 func TestPageKeys(t *testing.T) {
+	t.Parallel()
 	base, _ := serve(t, cluster(40, 300), "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
 	text := func(selector string) (s string) {

@@ -4,11 +4,8 @@ package web_test
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"testing"
-
-	"github.com/chromedp/chromedp"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx/chrome"
@@ -23,6 +20,7 @@ func textsOf(p *chrome.Page, selector string) (out []string) {
 // TestPageOverview checks the first screen's tiles and public ports on a phone, while a node stops answering and the
 // list then fails altogether.
 func TestPageOverview(t *testing.T) {
+	t.Parallel()
 	f := cluster(3, 10)
 	base, _ := serve(t, f, "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
@@ -50,7 +48,6 @@ func TestPageOverview(t *testing.T) {
 	for _, found := range slices.Concat(wrong(p, contrastOfText), wrong(p, sticksOut)) {
 		t.Error(found)
 	}
-	p.Save(filepath.Join(pictures, "overview-incomplete.png"), chromedp.FullScreenshot(100))
 
 	f.set(func() { f.public.Gaps, f.public.Items = nil, []api.PublicPort{{Node: "home", Target: "traefik"}} })
 	p.Until(timeout, "a port without an address is shown", `document.querySelector(".public-port")?.innerText.includes("public address unknown")`)

@@ -59,6 +59,7 @@ func goBack(p *chrome.Page) {
 
 // TestPageKeepsPlace checks that each choice in a view survives Back and a reload, and is part of a copied link.
 func TestPageKeepsPlace(t *testing.T) {
+	t.Parallel()
 	const odd = `a&b=c?#<i> 100% ü+`
 	f := cluster(40, 300)
 	f.endpoints[0].Container = odd
@@ -127,6 +128,7 @@ func TestPageKeepsPlace(t *testing.T) {
 
 // TestPageEditedLink checks that a link with unknown values still shows its table.
 func TestPageEditedLink(t *testing.T) {
+	t.Parallel()
 	base, _ := serve(t, cluster(3, 60), "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
 	for query, want := range map[string]string{"sort=ifname&page=x": "1–50", "sort=%ZZ&order=up&page=-1&open=none": "1–50", "page=99999999999999": "51–60"} {
@@ -140,6 +142,7 @@ func TestPageEditedLink(t *testing.T) {
 // TestPageKeepsScrollPosition checks that the page stays where the reader has scrolled to: during updates, after Back
 // and after a reload.
 func TestPageKeepsScrollPosition(t *testing.T) {
+	t.Parallel()
 	f := cluster(3, 60)
 	base, _ := serve(t, f, "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
@@ -170,6 +173,7 @@ func TestPageKeepsScrollPosition(t *testing.T) {
 
 // TestPageWrongToken checks that any wrong token gets another try.
 func TestPageWrongToken(t *testing.T) {
+	t.Parallel()
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
 	p := chrome.Start(t, nil, base).Page(t)
 	chrome.Run(p, chromedp.Navigate(base))
@@ -183,6 +187,7 @@ func TestPageWrongToken(t *testing.T) {
 
 // TestPageLinkHasNoToken checks that the token stays out of the address, wherever the user pastes it.
 func TestPageLinkHasNoToken(t *testing.T) {
+	t.Parallel()
 	base, _ := serve(t, cluster(3, 60), "127.0.0.1:0")
 	p := chrome.Start(t, nil, base).Page(t)
 	chrome.Run(p, chromedp.Navigate(base+"/#/endpoints?q=web&token="+token))

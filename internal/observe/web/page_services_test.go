@@ -12,23 +12,20 @@ import (
 // TestPageServices checks that the Services view groups services by project, updates when their state changes, and
 // requests data only while it is open.
 func TestPageServices(t *testing.T) {
+	t.Parallel()
 	f := cluster(3, 10)
 	base, _ := serve(t, f, "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
-	texts := func(selector string) (out []string) {
-		p.Eval(`[...document.querySelectorAll("`+selector+`")].map((e) => e.innerText)`, &out)
-		return out
-	}
 	show(p, "services")
-	wantEqual(t, "projects", texts("tr.group h3"), []string{"code", "shop"})
-	wantEqual(t, "commands", texts(".problems code"), []string{"docker logs shop-app-1", "stellar compose down db", "stellar compose up -d db"})
-	wantEqual(t, "silent nodes", texts(".notice strong"), []string{"attic"})
+	wantEqual(t, "projects", textsOf(p, "tr.group h3"), []string{"code", "shop"})
+	wantEqual(t, "commands", textsOf(p, ".problems code"), []string{"docker logs shop-app-1", "stellar compose down db", "stellar compose up -d db"})
+	wantEqual(t, "silent nodes", textsOf(p, ".notice strong"), []string{"attic"})
 	f.set(func() { f.services = api.ServiceList{Items: f.services.Items[:1]} })
 	p.Until(timeout, "solved problems disappear", `!document.querySelector(".problems, .notice")`)
 	f.set(func() { f.services.External = sampleExternalServices() })
 	p.Until(timeout, "the external services appear", `document.querySelectorAll("tr.group").length === 2`)
-	wantEqual(t, "groups", texts("tr.group h3"), []string{"External services", "code"})
-	wantEqual(t, "the first target", texts("tbody .sub")[0], "192.168.1.50 5001/tcp in proxy")
+	wantEqual(t, "groups", textsOf(p, "tr.group h3"), []string{"External services", "code"})
+	wantEqual(t, "the first target", textsOf(p, "tbody .sub")[0], "192.168.1.50 5001/tcp in proxy")
 
 	show(p, "raft")
 	p.Eval(`performance.clearResourceTimings()`, nil)

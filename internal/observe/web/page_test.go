@@ -5,7 +5,6 @@ package web_test
 import (
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,9 +21,6 @@ import (
 )
 
 // The tests TestPage… look at the page with Chromium, as its users do.
-
-// pictures is where the tests leave what the page looked like.
-const pictures = "../../../bin/pictures"
 
 const timeout = wait.Timeout
 
@@ -68,8 +64,9 @@ func wrong(p *chrome.Page, inspection string) (found []string) {
 }
 
 // TestPageLooks: every view, on a phone and on a large screen, light and dark: text can
-// be read, nothing sticks out, every control has a name; with pictures.
+// be read, nothing sticks out, every control has a name.
 func TestPageLooks(t *testing.T) {
+	t.Parallel()
 	small, _ := serve(t, cluster(3, 60), "127.0.0.1:0")
 	large, _ := serve(t, cluster(1024, 10000), "127.0.0.1:0")
 	b := chrome.Start(t, nil, small, large)
@@ -86,7 +83,6 @@ func TestPageLooks(t *testing.T) {
 						for _, f := range slices.Concat(wrong(p, contrastOfText), wrong(p, sticksOut), nameless(p)) {
 							t.Error(f)
 						}
-						p.Save(filepath.Join(pictures, name+".png"), chromedp.FullScreenshot(100))
 					})
 				}
 			}
@@ -171,6 +167,7 @@ const sticksOut = `() => {
 
 // TestPageTheme: the button goes before the system, and is remembered.
 func TestPageTheme(t *testing.T) {
+	t.Parallel()
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
 	back := func() (c string) {
@@ -206,6 +203,7 @@ func TestPageTheme(t *testing.T) {
 
 // TestPageToken: the token leaves the address bar at once; without it the page asks.
 func TestPageToken(t *testing.T) {
+	t.Parallel()
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
 	b := chrome.Start(t, nil, base)
 	p := open(t, b, base)
@@ -233,7 +231,6 @@ func TestPageToken(t *testing.T) {
 			t.Error(f)
 		}
 	}
-	other.Save(filepath.Join(pictures, "token.png"), chromedp.CaptureScreenshot())
 	press(other, "wrongwrongwrongwrongwrongwrong")
 	press(other, kb.Enter)
 	other.Until(timeout, "a wrong token is asked for again", `document.getElementById("token")?.value === ""`)
@@ -248,6 +245,7 @@ func TestPageToken(t *testing.T) {
 
 // TestPageUntrusted: names that others chose are text and nothing else.
 func TestPageUntrusted(t *testing.T) {
+	t.Parallel()
 	f := cluster(3, 5)
 	const evil = `<img src=x onerror="window.pwned=1"><script>window.pwned=1</script>`
 	f.endpoints[0].Container, f.endpoints[0].Reason = evil, "right\u202eto left\u0007"
@@ -285,6 +283,7 @@ func TestPageUntrusted(t *testing.T) {
 
 // TestPageStates: nothing there, no cluster, the agent slow, broken, gone, back.
 func TestPageStates(t *testing.T) {
+	t.Parallel()
 	f := newFake()
 	f.status = api.StatusReport{Node: "alpha", Checks: []api.Check{{Name: api.CheckReady, State: api.Warn, Reason: "waiting for `stellar cluster init`"}}}
 	none := api.Errorf(api.CodeNotInitialized, "this node belongs to no cluster yet").WithHint("make one: stellar cluster init")
@@ -302,7 +301,6 @@ func TestPageStates(t *testing.T) {
 		p.Eval(`location.hash = "#/`+view+`"`, nil)
 		p.Until(timeout, view+" says why it is empty", says("belongs to no cluster")+" && "+says("stellar cluster init"))
 	}
-	p.Save(filepath.Join(pictures, "no-cluster.png"), chromedp.CaptureScreenshot())
 
 	full := cluster(3, 20)
 	f.set(func() {
@@ -315,7 +313,6 @@ func TestPageStates(t *testing.T) {
 	for _, problem := range wrong(p, contrastOfText) {
 		t.Error(problem)
 	}
-	p.Save(filepath.Join(pictures, "empty.png"), chromedp.CaptureScreenshot())
 	for view, want := range map[string]string{"services": "No services yet", "routes": "No routes yet", "networks": "No grants", "names": "No names yet", "ports": "No published or forwarded ports"} {
 		p.Eval(`location.hash = "#/`+view+`"`, nil)
 		p.Until(timeout, view+" is empty", says(want))
@@ -337,7 +334,6 @@ func TestPageStates(t *testing.T) {
 	for _, problem := range wrong(p, contrastOfText) {
 		t.Error(problem)
 	}
-	p.Save(filepath.Join(pictures, "gone.png"), chromedp.CaptureScreenshot())
 	p.Eval(`location.hash = "#/raft"`, nil)
 	p.Until(timeout, "a view that has no data yet says that, too", says("does not answer"))
 	p.Eval(`location.hash = "#/endpoints"`, nil)
@@ -351,6 +347,7 @@ func TestPageStates(t *testing.T) {
 // TestPageComesWhole: what a browser breaks off (Chromium does when the network of its
 // machine changes) is loaded again; a page without a part would be dead.
 func TestPageComesWhole(t *testing.T) {
+	t.Parallel()
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
 	b := chrome.Start(t, nil, base)
 	for _, part := range []string{"app.js", "raft.js", "views.css"} {
@@ -365,6 +362,7 @@ func TestPageComesWhole(t *testing.T) {
 
 // TestPageTruncatedAnswer: a response whose body breaks off is neither shown nor cached as data.
 func TestPageTruncatedAnswer(t *testing.T) {
+	t.Parallel()
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
 	var got []string
@@ -385,6 +383,7 @@ func TestPageTruncatedAnswer(t *testing.T) {
 
 // TestPageEvents: events come by themselves, once, and can be held and searched.
 func TestPageEvents(t *testing.T) {
+	t.Parallel()
 	f := cluster(3, 60)
 	base, stop := serve(t, f, "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)

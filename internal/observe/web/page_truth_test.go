@@ -30,6 +30,7 @@ func (s *stuckAgent) Status(ctx context.Context) (api.StatusReport, error) {
 
 // TestPageOutOfDate checks that heartbeats alone do not make the page live. TestWebHungAgent stops a whole agent.
 func TestPageOutOfDate(t *testing.T) {
+	t.Parallel()
 	agent := &stuckAgent{fake: cluster(3, 60)}
 	base, _ := serve(t, agent, "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
@@ -72,6 +73,7 @@ func (s *slowPorts) PortForwards(ctx context.Context, q api.PortForwardQuery) ([
 
 // TestPageLeftWhileLoading checks that a view which the reader leaves while it loads causes no fault later.
 func TestPageLeftWhileLoading(t *testing.T) {
+	t.Parallel()
 	f := cluster(3, 10)
 	agent := &slowPorts{fake: f, finish: make(chan struct{})}
 	base, _ := serve(t, agent, "127.0.0.1:0")

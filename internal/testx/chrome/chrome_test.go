@@ -36,6 +36,7 @@ func serve(t *testing.T) (string, *atomic.Int64) {
 
 // The page tests assert that Problems is empty, so each kind of error must reach it.
 func TestProblems(t *testing.T) {
+	t.Parallel()
 	url, _ := serve(t)
 	p := chrome.Start(t, nil, url).Page(t)
 	chrome.Run(p, chromedp.Navigate(url))
@@ -57,6 +58,7 @@ func TestProblems(t *testing.T) {
 }
 
 func TestOnlyListedServersAreReachable(t *testing.T) {
+	t.Parallel()
 	listed, _ := serve(t)
 	unlisted, requests := serve(t)
 	p := chrome.Start(t, nil, listed).Page(t)
@@ -74,6 +76,7 @@ func TestOnlyListedServersAreReachable(t *testing.T) {
 }
 
 func TestProcessesEndWithTest(t *testing.T) {
+	t.Parallel()
 	ns := testx.NewNetNS(t)
 	pids := func() []string { return strings.Fields(ns.Run(t, "ip", "netns", "pids", ns.Name)) }
 	idle := len(pids()) // ip lists itself
