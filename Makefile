@@ -260,12 +260,12 @@ lint: lint-deps ## Formatting, linters, go.mod; known vulnerabilities if their d
 bench-deps:
 	./packaging/deps.sh bench
 
-# A part of the table: SECTION=Attach, or SECTION='(Attach|Leases)'.
+# A part of the table: SECTION=Docker, or SECTION='(Docker|Names)'.
 SECTION ?= .*
 FIGURES := testdata/bench/last.json
 
 .PHONY: bench
-bench: ## Measure, report the goals, and fail for a missed floor; SECTION=Attach: that part of the table alone
+bench: ## Measure, report the goals, and fail for a missed floor; SECTION=Docker: that part of the table alone
 	@$(MAKE) --no-print-directory --keep-going --jobs 1 bench-table $(if $(filter file,$(origin SECTION)),bench-targets)
 
 .PHONY: bench-targets

@@ -46,37 +46,23 @@ type containerClient struct {
 // The commands run on a follower in a cluster of three voters, with the default configuration.
 func benchCommands(b *testing.B, t *table) {
 	const label = "stellar.io/network=true"
-	b.Run("containerd", func(b *testing.B) {
-		b.ReportMetric(0, "ns/op") // the table has the figures
-		bed := startCNIFollower(b)
-		ctr := containerClient{
-			name: "ctr", node: bed, label: []string{"--label", label}, bridge: []string{"--cni"}, rounds: 100, burstRounds: 15,
-			run: func(id string, flags []string, program ...string) *exec.Cmd {
-				run := []string{"--address", bed.containerd.Address, "run", "--rm"}
-				return bed.command("/", bed.containerd.CtrPath(), slices.Concat(run, flags, []string{testx.BusyboxName, id}, program)...)
-			},
-		}
-		ctr.measure(b, t)
-		nerdctl := containerClient{
-			name: "nerdctl", node: bed, none: []string{"--net", "none"}, label: []string{"--net", "none", "--label", label},
-			bridge: []string{"--net", "bridge"}, rounds: 40, burstRounds: 7, run: bed.runRemoved,
-		}
-		nerdctl.measure(b, t)
-	})
-	b.Run("docker", func(b *testing.B) {
-		b.ReportMetric(0, "ns/op")
-		bed := startDockerFollower(b)
-		docker := containerClient{
-			name: "Docker", node: bed, none: []string{"--net", "none"}, label: []string{"--net", "none", "--label", label},
-			bridge: []string{"--net", "bridge"}, rounds: 40, burstRounds: 7, run: bed.runRemoved,
-		}
-		docker.measure(b, t)
-	})
-}
-
-// runRemoved prepares `run --rm` by nerdctl or Docker, which choose the container's ID themselves.
-func (b *node) runRemoved(_ string, flags []string, program ...string) *exec.Cmd {
-	return b.command("/", b.engineClient(), slices.Concat([]string{"run", "--rm"}, flags, []string{testx.BusyboxName}, program)...)
+	n := startCNIFollower(b)
+	ctr := containerClient{
+		name: "ctr", node: n, label: []string{"--label", label}, bridge: []string{"--cni"}, rounds: 100, burstRounds: 15,
+		run: func(id string, flags []string, program ...string) *exec.Cmd {
+			run := []string{"--address", n.containerd.Address, "run", "--rm"}
+			return n.command("/", n.containerd.CtrPath(), slices.Concat(run, flags, []string{testx.BusyboxName, id}, program)...)
+		},
+	}
+	ctr.measure(b, t)
+	nerdctl := containerClient{
+		name: "nerdctl", node: n, none: []string{"--net", "none"}, label: []string{"--net", "none", "--label", label},
+		bridge: []string{"--net", "bridge"}, rounds: 40, burstRounds: 7,
+		run: func(_ string, flags []string, program ...string) *exec.Cmd { // nerdctl chooses the container's ID itself.
+			return n.command("/", n.engineClient(), slices.Concat([]string{"run", "--rm"}, flags, []string{testx.BusyboxName}, program)...)
+		},
+	}
+	nerdctl.measure(b, t)
 }
 
 // startCNIFollower forms a cluster of three, and returns a follower that has ctr, nerdctl and CNI's plugins.
@@ -89,7 +75,7 @@ func startCNIFollower(b *testing.B) *node {
 	form(nodes)
 	nodes[0].voters(len(nodes))
 	_, followers := leaderIn(b, nodes, nodes[0])
-	bed := followers[0]
+	follower := followers[0]
 	// nerdctl also needs the plugin tuning, which comes from the distribution.
 	const install = `mkdir -p /etc/cni/net.d /opt/cni/bin
 		ln -s "$0"/* /usr/lib/cni/tuning /opt/cni/bin
@@ -98,30 +84,10 @@ func startCNIFollower(b *testing.B) *node {
 	if err != nil {
 		b.Fatal(err)
 	}
-	if r := bed.output(bed.command("/", "sh", "-ec", install, plugins, ctrBridge)); r.code != 0 {
+	if r := follower.output(follower.command("/", "sh", "-ec", install, plugins, ctrBridge)); r.code != 0 {
 		b.Fatalf("install CNI's plugins: %v", r)
 	}
-	return bed
-}
-
-// startDockerFollower forms a cluster of three machines with Docker, and returns a follower.
-func startDockerFollower(b *testing.B) *node {
-	in := newLab(b)
-	site := in.newSite(10)
-	var beds []*node
-	var nodes []*node
-	for i := range 3 {
-		bed := in.newNode(nodeOptions{docker: newDocker}).atSite(site, 11+i)
-		if i == 0 {
-			bed.initCluster()
-		} else {
-			bed.startAgent()
-			bed.joinAt(beds[0], site.prefix+".11")
-		}
-		beds, nodes = append(beds, bed), append(nodes, bed)
-	}
-	_, followers := leaderIn(b, nodes, nodes[0])
-	return beds[slices.Index(nodes, followers[0])]
+	return follower
 }
 
 func (c *containerClient) measure(b *testing.B, t *table) {
@@ -199,4 +165,19 @@ func (c *containerClient) attachedInTime(b *testing.B) int {
 		b.Fatal(err)
 	}
 	return len(inTimePattern.FindAll(log, -1))
+}
+
+// voters waits until so many nodes vote, as n says.
+func (n *node) voters(count int) {
+	n.t.Helper()
+	n.eventually(fmt.Sprint(count, " nodes vote"), func() error {
+		out, err := n.run("raft", "peers", "-o", "json")
+		if err != nil {
+			return err
+		}
+		if strings.Count(out, `"voter": true`) != count {
+			return fmt.Errorf("%s", out)
+		}
+		return nil
+	})
 }

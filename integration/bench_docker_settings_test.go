@@ -16,11 +16,11 @@ type hostSetting struct {
 	rowPrefix    string
 	bridgeFilter int  // the value of br_netfilter's sysctls
 	networks     int  // the minimum number of bridge networks on each host
-	allSetups    bool // whether the fast path and the tunnel are measured too
+	fastPath     bool // whether the fast path is measured too
 }
 
 var (
-	withBridgeFilter    = hostSetting{name: "filtered", bridgeFilter: 1, allSetups: true}
+	withBridgeFilter    = hostSetting{name: "filtered", bridgeFilter: 1, fastPath: true}
 	withoutBridgeFilter = hostSetting{name: "unfiltered", rowPrefix: "without br_netfilter, "}
 	// withManyNetworks must be applied last, because its networks are never removed.
 	withManyNetworks = hostSetting{name: "crowded", rowPrefix: "30 networks, ", bridgeFilter: 1, networks: 30}
@@ -37,15 +37,15 @@ done
 
 // apply configures all machines that are measured under the setting.
 func (s hostSetting) apply(b *testing.B, m dockerMachines) {
-	beds := slices.Concat(m.stellar[:], m.swarm[:], []*node{m.plain, m.twin})
-	if s.allSetups {
-		beds = slices.Concat(beds, m.fast[:], m.encrypted[:], m.wireGuard[:])
+	hosts := slices.Concat(m.stellar[:], m.swarm[:], []*node{m.plain, m.twin})
+	if s.fastPath {
+		hosts = slices.Concat(hosts, m.fast[:])
 	}
-	each(b, "configure hosts", len(beds), func(i int) error {
-		if err := beds[i].daemon.fillNetworks(s.networks); err != nil {
+	each(b, "configure hosts", len(hosts), func(i int) error {
+		if err := hosts[i].daemon.fillNetworks(s.networks); err != nil {
 			return err
 		}
-		args := append(beds[i].enterContainerd(), "sh", "-ec", setBridgeFilter, fmt.Sprint(s.bridgeFilter))
+		args := append(hosts[i].enterContainerd(), "sh", "-ec", setBridgeFilter, fmt.Sprint(s.bridgeFilter))
 		if out, err := exec.Command("nsenter", args...).CombinedOutput(); err != nil {
 			return fmt.Errorf("set the sysctls of br_netfilter: %w: %s", err, out)
 		}

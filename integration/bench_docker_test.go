@@ -6,19 +6,13 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"strconv"
 	"testing"
-	"time"
-
-	"github.com/miekg/dns"
 )
 
 // dockerMachines are the machines of one version of Docker. They share one unlimited link, so that the CPU is the limit.
 type dockerMachines struct {
 	stellar, fast [2]*node // two clusters: without and with the fast path
-	encrypted     [2]*node // a cluster that always uses the tunnel
 	swarm         [2]*node // without an agent
-	wireGuard     [2]*node // without an agent
 	plain         *node    // without an agent
 	twin          *node    // without an agent, but with as many networks and containers as stellar[0]
 	device        guest    // a host without Docker and without rules
@@ -33,8 +27,7 @@ var dockerVersions = []struct {
 	{"Docker 28", newDocker, []hostSetting{withBridgeFilter, withoutBridgeFilter}},
 }
 
-// benchDocker compares Docker's containers on Stellar's machines with those on Swarm's overlay, behind a bare WireGuard
-// tunnel, and on a plain bridge.
+// benchDocker compares Docker's containers on Stellar's machines with those on Swarm's overlay, and on a plain bridge.
 func benchDocker(b *testing.B, t *table) {
 	for _, version := range dockerVersions {
 		// Each version has a benchmark of its own, whose machines end before the next starts.
@@ -44,7 +37,6 @@ func benchDocker(b *testing.B, t *table) {
 			sides := m.startSides(b)
 			began := len(t.Rows)
 			dockerUp(b, t, m.stellar[0], m.plain)
-			dockerLookups(b, t, m.stellar[0], m.plain)
 			for _, setting := range version.settings {
 				setting.apply(b, m)
 				sides.measure(b, t, setting)
@@ -94,45 +86,11 @@ func startDockerMachines(b *testing.B, packages string) (m dockerMachines) {
 		return [2]*node{first, second}
 	}
 	return dockerMachines{
-		stellar:   cluster(""),
-		fast:      cluster(fastPathConfig),
-		encrypted: cluster(""),
-		swarm:     [2]*node{add(""), add("")},
-		wireGuard: [2]*node{add(""), add("")},
-		plain:     add(""),
-		twin:      add(""),
-		device:    guest{site.newDevice(100), netip.MustParseAddr(site.prefix + ".100")},
+		stellar: cluster(""),
+		fast:    cluster(fastPathConfig),
+		swarm:   [2]*node{add(""), add("")},
+		plain:   add(""),
+		twin:    add(""),
+		device:  guest{site.newDevice(100), netip.MustParseAddr(site.prefix + ".100")},
 	}
-}
-
-// dockerLookups measures how long a container waits for the address of another on its bridge, with a new socket for each query as in libc.
-// It uses the containers of startSides.
-func dockerLookups(b *testing.B, t *table, with, without *node) {
-	var sides []func() float64
-	for _, bed := range []*node{with, without} {
-		pid, err := strconv.Atoi(bed.docker("inspect", "-f", "{{.State.Pid}}", "client"))
-		if err != nil {
-			b.Fatal(err)
-		}
-		want := bed.docker("inspect", "-f", "{{.NetworkSettings.Networks.mesh.IPAddress}}", "near")
-		sides = append(sides, func() float64 {
-			var took samples
-			inside(b, pid, func() error {
-				for range 200 {
-					start := time.Now()
-					reply, err := dns.Exchange(new(dns.Msg).SetQuestion("near.", dns.TypeA), "127.0.0.11:53")
-					took.add(time.Since(start))
-					if err != nil || len(reply.Answer) != 1 || netip.MustParseAddr(dns.Field(reply.Answer[0], 1)).String() != want {
-						return fmt.Errorf("got %v: %w", reply, err)
-					}
-				}
-				return nil
-			})
-			return took.quantile(0.5)
-		})
-	}
-	out := alternate("a name that Docker answers", scaled(21), sides...)
-	t.spread("a name that Docker answers", "ms", out[0])
-	t.spread("a name that Docker answers, without Stellar", "ms", out[1])
-	t.ratio("a name that Docker answers, Stellar / plain Docker", out[0], out[1])
 }

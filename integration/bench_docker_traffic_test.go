@@ -21,8 +21,6 @@ const (
 	sideUnrelated   = "containers outside Stellar"
 	sideSwarm       = "Swarm's overlay"
 	sidePlainDocker = "a plain bridge"
-	sideTunnel      = "a connected network through the tunnel"
-	sideWireGuard   = "bare WireGuard"
 	sidePublished   = "a published port outside Stellar"
 	sidePlainPort   = "a published port without Stellar"
 	sideEgress      = "egress outside Stellar"
@@ -48,8 +46,7 @@ type sideGroup struct {
 type dockerSides struct {
 	within, between   sideGroup // containers of one machine, and of two machines
 	published, egress sideGroup // a container outside Stellar's networks, and a device on the link
-	tunnel            sideGroup
-	fast              side // joins within and between
+	fast              side      // joins within and between
 }
 
 // startSides starts the containers of all setups.
@@ -66,7 +63,6 @@ func (m dockerMachines) startSides(b *testing.B) dockerSides {
 		between:   sideGroup{1, []side{managed, connected}, side{sideSwarm, swarmOverlay(b, m.swarm)}},
 		published: sideGroup{1, []side{{sidePublished, published}}, side{sidePlainPort, plainPort}},
 		egress:    sideGroup{1, []side{{sideEgress, egress}}, side{sidePlainEgress, plainEgress}},
-		tunnel:    sideGroup{1, []side{{sideTunnel, connectedByTunnel(b, m.encrypted)}}, side{sideWireGuard, bareWireGuard(b, m.wireGuard)}},
 		fast:      side{sideStellarFast, stellarMesh(b, m.fast)},
 	}
 }
@@ -74,8 +70,8 @@ func (m dockerMachines) startSides(b *testing.B) dockerSides {
 // measure adds the rows of all groups. The caller must have applied the setting.
 func (s dockerSides) measure(b *testing.B, t *table, setting hostSetting) {
 	groups := []sideGroup{s.within, s.between, s.published, s.egress}
-	if setting.allSetups {
-		groups = []sideGroup{s.within.with(s.fast), s.between.with(s.fast), s.published, s.egress, s.tunnel}
+	if setting.fastPath {
+		groups = []sideGroup{s.within.with(s.fast), s.between.with(s.fast), s.published, s.egress}
 	}
 	for _, group := range groups {
 		group.measure(b, t, setting.rowPrefix)
@@ -103,56 +99,56 @@ func (g sideGroup) measure(b *testing.B, t *table, rowPrefix string) {
 // uses the addresses that DNS would return:
 //   - The server on the same machine is reached at its Docker-assigned address.
 //   - The server on the other machine is reached at its Stellar-assigned address.
-func stellarMesh(b *testing.B, beds [2]*node) paths {
-	beds[0].cli("network", "create", meshNetwork, "--docker")
-	for _, bed := range beds {
-		bed.eventually("Docker has the network", func() error { _, err := bed.daemon.do("network", "inspect", meshNetwork); return err })
+func stellarMesh(b *testing.B, hosts [2]*node) paths {
+	hosts[0].cli("network", "create", meshNetwork, "--docker")
+	for _, host := range hosts {
+		host.eventually("Docker has the network", func() error { _, err := host.daemon.do("network", "inspect", meshNetwork); return err })
 	}
-	client, near, far := beds[0].startGuest(b, meshNetwork, "client"), beds[0].startGuest(b, meshNetwork, "near"), beds[1].startGuest(b, meshNetwork, "far")
-	beds[0].awaitLease("client")
-	beds[0].awaitLease("near")
-	far.addr = beds[1].awaitLease("far")
-	beds[0].takes("direct", beds[1])
-	beds[1].takes("direct", beds[0])
+	client, near, far := hosts[0].startGuest(b, meshNetwork, "client"), hosts[0].startGuest(b, meshNetwork, "near"), hosts[1].startGuest(b, meshNetwork, "far")
+	hosts[0].awaitLease("client")
+	hosts[0].awaitLease("near")
+	far.addr = hosts[1].awaitLease("far")
+	hosts[0].takes("direct", hosts[1])
+	hosts[1].takes("direct", hosts[0])
 	return paths{client.to(near), client.to(far)}
 }
 
 // connectedBridges starts a client and a server in ordinary Docker networks of two machines, and then connects these
 // networks. It returns the containers as the pair to measure across machines.
-func connectedBridges(b *testing.B, beds [2]*node) paths {
+func connectedBridges(b *testing.B, hosts [2]*node) paths {
 	var guests [2]guest
 	for i, name := range []string{"connected-client", "connected-far"} {
-		beds[i].docker("network", "create", connectedNetwork)
-		guests[i] = beds[i].startGuest(b, connectedNetwork, name)
-		beds[i].stellarDocker("connect", connectedNetwork)
-		guests[i].addr = beds[i].awaitLease(name)
+		hosts[i].docker("network", "create", connectedNetwork)
+		guests[i] = hosts[i].startGuest(b, connectedNetwork, name)
+		hosts[i].stellarDocker("connect", connectedNetwork)
+		guests[i].addr = hosts[i].awaitLease(name)
 	}
-	beds[0].awaitPing("connected-client", guests[1].addr)
+	hosts[0].awaitPing("connected-client", guests[1].addr)
 	return paths{1: guests[0].to(guests[1])}
 }
 
 // plainBridge starts a client and a server, whose names begin with prefix, in a new Docker bridge network. It returns
 // them as the pair to measure within one machine.
-func plainBridge(b *testing.B, bed *node, network, prefix string) paths {
-	bed.docker("network", "create", network)
-	return paths{0: bed.startGuest(b, network, prefix+"client").to(bed.startGuest(b, network, prefix+"near"))}
+func plainBridge(b *testing.B, host *node, network, prefix string) paths {
+	host.docker("network", "create", network)
+	return paths{0: host.startGuest(b, network, prefix+"client").to(host.startGuest(b, network, prefix+"near"))}
 }
 
 // startTwinNetworks gives a machine without Stellar the Docker networks and containers that the first of Stellar's
 // machines has. Docker's own rules grow with both, and a routed packet passes most of those rules.
-func startTwinNetworks(b *testing.B, bed *node) {
-	plainBridge(b, bed, meshNetwork, "")
-	plainBridge(b, bed, unrelatedNetwork, "unrelated-")
-	bed.docker("network", "create", connectedNetwork)
-	bed.startGuest(b, connectedNetwork, "connected-client")
+func startTwinNetworks(b *testing.B, host *node) {
+	plainBridge(b, host, meshNetwork, "")
+	plainBridge(b, host, unrelatedNetwork, "unrelated-")
+	host.docker("network", "create", connectedNetwork)
+	host.startGuest(b, connectedNetwork, "connected-client")
 }
 
 // publishedPort starts a container that publishes the measured port in an existing network. It returns the pair for a
 // device's calls to that port, and the pair for the container's calls to the device.
-func publishedPort(b *testing.B, bed *node, network string, device guest) (published, egress paths) {
+func publishedPort(b *testing.B, host *node, network string, device guest) (published, egress paths) {
 	port := fmt.Sprintf("%d:%[1]d", flowPort)
-	container := bed.startGuest(b, network, "published", "-p", port+"/tcp", "-p", port+"/udp")
-	return paths{1: flow{device.ns, container.ns, bed.uplinkAddress()}}, paths{1: container.to(device)}
+	container := host.startGuest(b, network, "published", "-p", port+"/tcp", "-p", port+"/udp")
+	return paths{1: flow{device.ns, container.ns, host.uplinkAddress()}}, paths{1: container.to(device)}
 }
 
 // uplinkAddress returns the machine's IPv4 address on its link.
@@ -164,8 +160,8 @@ func (b *node) uplinkAddress() netip.Addr {
 
 // swarmOverlay joins two machines into a Swarm with an attachable overlay network. It starts a client on one machine
 // and a server on the other, and returns them as the pair to measure across machines.
-func swarmOverlay(b *testing.B, beds [2]*node) paths {
-	manager, worker := beds[0], beds[1]
+func swarmOverlay(b *testing.B, hosts [2]*node) paths {
+	manager, worker := hosts[0], hosts[1]
 	manager.docker("swarm", "init", "--advertise-addr", "eth0")
 	address := manager.docker("info", "-f", "{{.Swarm.NodeAddr}}")
 	worker.docker("swarm", "join", "--token", manager.docker("swarm", "join-token", "-q", "worker"), address)

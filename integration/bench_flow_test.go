@@ -4,9 +4,11 @@ package integration
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/netip"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -342,4 +344,27 @@ func openConnections(s *flowSample) error {
 
 func closeConnections(s *flowSample, listener int) error {
 	return s.accept(listener, func(int) error { s.count++; return nil })
+}
+
+// guest is the network namespace of a container.
+type guest struct {
+	ns   *testx.NetNS
+	addr netip.Addr
+}
+
+func (p guest) to(server guest) flow { return flow{p.ns, server.ns, server.addr} }
+
+// TestSmallPacketsAfterLostRequest checks that the loss of a sample's first datagram does not end the benchmark.
+func TestSmallPacketsAfterLostRequest(t *testing.T) {
+	t.Parallel()
+	ns := testx.NewNetNS(t)
+	ns.Run(t, "nft", fmt.Sprintf(`add table ip loss
+		add chain ip loss input { type filter hook input priority 0; }
+		add rule ip loss input udp dport %d numgen inc mod 1000000000 0 counter drop`, flowPort))
+
+	flow{ns, ns, netip.MustParseAddr("127.0.0.1")}.measure(t, smallPackets) // It fails the test if no sample arrives.
+
+	if rules := ns.Run(t, "nft", "list", "table", "ip", "loss"); !strings.Contains(rules, "counter packets 1 ") {
+		t.Fatalf("the rule has not dropped exactly one datagram:\n%s", rules)
+	}
 }

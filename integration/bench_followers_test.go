@@ -4,20 +4,13 @@ package integration
 
 import (
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 )
 
-// envNodes says how many nodes the large clusters have that are measured, such as
-// 64,1024,4096. All but 4,096 by default: those take some GB and minutes.
-const envNodes = "STELLAR_BENCH_NODES"
-
 const (
-	manyNodes   = 1024 // the size whose figures are published
+	manyNodes   = 1024
 	manyChanges = 20
 	manyIdle    = 20 * time.Second
 	manyLeases  = 100 // a second, while leases are made
@@ -25,39 +18,16 @@ const (
 	manyStopped = 15 * time.Second
 )
 
-// benchFollowers measures clusters of three servers and many followers, all on this
+// benchFollowers measures a cluster of three servers and many followers, all on this
 // machine: what one change of a subnet takes to be seen by all, and what it costs.
 func benchFollowers(b *testing.B, t *table) {
-	sizes := []int{64, 256, manyNodes}
-	if list := os.Getenv(envNodes); list != "" {
-		sizes = nil
-		for _, text := range strings.Split(list, ",") {
-			n, err := strconv.Atoi(text)
-			if err != nil || n < 16 {
-				b.Fatalf("%s: %q is no number of nodes, such as 1024", envNodes, text)
-			}
-			sizes = append(sizes, n)
-		}
-	}
-	for _, size := range sizes {
-		b.Run(strconv.Itoa(size), func(b *testing.B) {
-			b.ReportMetric(0, "ns/op") // the table says it all
-			benchMany(b, t, size)
-		})
-	}
-}
-
-// benchMany measures one size.
-func benchMany(b *testing.B, t *table, size int) {
-	processes := min(4, max(2, size/64))
-	m := newMany(b, size, processes)
-	tell("%d nodes …", size)
-	joined := m.profile("join", 2*time.Second)
+	const processes = 4
+	m := newMany(b, manyNodes, processes)
+	tell("%d nodes …", manyNodes)
 	used, began := m.usage(), time.Now()
 	up := m.follow()
 	took, cost := time.Since(began), used()
-	joined()
-	t.spread(fmt.Sprintf("%d nodes: a follower started, %d at a time → it has the state", size, manyAtOnce), "ms", up)
+	t.spread(fmt.Sprintf("%d nodes: a follower started, %d at a time → it has the state", manyNodes, manyAtOnce), "ms", up)
 	t.value("  all of them", "s", len(up), took.Seconds())
 	t.value("  processor time of all servers for each of them", "ms", len(up), cost.servers/100*ms(took)/float64(len(up)))
 
@@ -68,12 +38,10 @@ func benchMany(b *testing.B, t *table, size int) {
 	t.spread("    until the last one has seen it", "ms", s.last)
 
 	wait := m.burst(m.crowds[0], manyLeases, manyBurst)
-	profiled := m.profile("burst", manyBurst)
 	used = m.usage()
 	s = m.changes(scaled(manyChanges)/2, m.crowds)
 	burst := wait()
 	figures := used()
-	profiled()
 	// Each lease is applied by all followers, so it is the machine's processors
 	// that they share which is measured.
 	t.spread(fmt.Sprintf("    while %d leases a second are made", manyLeases), "ms", s.proposed)
@@ -82,23 +50,16 @@ func benchMany(b *testing.B, t *table, size int) {
 	t.value("    processor time of all followers together", "%", len(up), figures.followers)
 
 	m.rest(b, t, len(up))
-	if size == manyNodes {
-		m.trouble(b, t)
-	}
+	m.trouble(b, t)
 	m.equal(m.crowds)
-	for _, p := range m.processes() {
-		p.kill() // memory and processors for the next size
-	}
 }
 
 // rest measures the cluster with nothing to do.
 func (m *many) rest(b *testing.B, t *table, followers int) {
 	b.Helper()
-	profiled := m.profile("idle", manyIdle)
 	used := m.usage()
 	pause("idle", time.Duration(scaled(int(manyIdle))))
 	f := used()
-	profiled()
 	t.value("  at rest: processor time of the leader, of one core", "%", 1, f.leader)
 	t.value("    of another server, the busiest", "%", 1, f.server)
 	t.value("    of all followers together", "%", followers, f.followers)
@@ -191,17 +152,4 @@ func (m *many) processes() (all []*process) {
 		all = append(all, c.process)
 	}
 	return all
-}
-
-// profile looks at all processes, if somebody asked for it.
-func (m *many) profile(when string, d time.Duration) (wait func()) {
-	var all []func()
-	for _, p := range m.processes() {
-		all = append(all, p.profile(fmt.Sprint(m.size, " ", when), d))
-	}
-	return func() {
-		for _, wait := range all {
-			wait()
-		}
-	}
 }

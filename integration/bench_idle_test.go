@@ -5,126 +5,113 @@ package integration
 import (
 	"errors"
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
-	"sync"
+	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
-
-	"stellar.io/stellar/internal/testx"
 )
 
 const (
-	idleEndpoints = 200
-	idleTime      = 60 * time.Second
+	// idleServices and idleReplicas size the compose project of the machines with Docker.
+	idleServices, idleReplicas = 10, 5
 	// idleSettle covers the work that follows the last container's start: the hold expects further
 	// ones for 3 s, and a full audit is due within 10 s.
-	idleSettle  = 12 * time.Second
-	benchAtOnce = 4 // containers that are made or removed at the same time
+	idleSettle = 12 * time.Second
+	idleTime   = 60 * time.Second
+	// idleDockerTime is the period of Go's forced garbage collection, so each process has one.
+	idleDockerTime = 2 * time.Minute
 )
 
-// benchIdle measures an idle agent with endpoints beside one of the baseline release. Both
-// are new and get their containers in turns, because memory depends on what an agent has done.
-func benchIdle(b *testing.B, t *table, baseline string) {
-	current, old := startBenchNode(b, true, ""), startBenchNode(b, true, baseline)
-	nodes, count := []*node{current, old}, scaled(idleEndpoints)
-	id := func(i int) string { return fmt.Sprintf("idle%d", i) }
-	each(b, "start endpoints", len(nodes)*count, func(i int) error {
-		return nodes[i%len(nodes)].containerd.Run(testx.Run{ID: id(i), Labels: networked()})
-	})
-	for _, n := range nodes {
-		n.eventually("all endpoints are attached", func() error {
-			attached := 0
-			for _, e := range n.endpoints() {
-				if e.State == "attached" {
-					attached++
-				}
-			}
-			if attached != count {
-				return fmt.Errorf("%d of %d", attached, count)
-			}
-			return nil
-		})
-	}
-	pid := current.agent.Process.Pid
-	used := idleCPUs(b, idleTime/time.Duration(idleEndpoints/count), current.pids(b))[0]
-	memory, oldMemory := residentMB(b, pid), residentMB(b, old.agent.Process.Pid)
-	t.value("VmRSS of an idle agent with endpoints", "MB", count, memory)
-	t.value("  release "+baselineRelease.commit, "MB", count, oldMemory)
-	t.value("  memory / release "+baselineRelease.commit, "×", count, memory/oldMemory)
-	t.value("  processor time meanwhile, of one core", "%", count, used)
-	each(b, "remove endpoints", len(nodes)*count, func(i int) error { return nodes[i%len(nodes)].remove(id(i)) })
+// benchIdle compares a node with the dockerd and containerd of a machine without Stellar. The node's own
+// would flatter the ratio, because they also answer the agent's requests. It measures before and after dockerd has settled.
+func benchIdle(b *testing.B, t *table) {
+	const count = idleServices * idleReplicas
+	with, without := startIdleDocker(b)
+	fresh := idleCPUs(b, time.Duration(scaled(int(idleTime))), with.pids(b), without.daemonPIDs())
+	with.daemon.settle()
+	without.daemon.settle()
+	used := idleCPUs(b, time.Duration(scaled(int(idleDockerTime))), with.pids(b), without.daemonPIDs(), with.daemonPIDs())
+	t.value(fmt.Sprint(count, " Docker containers: CPU of agent and DNS server, of one core"), "%", count, used[0])
+	t.value("  dockerd and containerd, without the shims", "%", count, used[1])
+	t.value("  the same beside Stellar", "%", count, used[2])
+	t.value("  CPU / settled dockerd and containerd", "×", count, used[0]/used[1])
+	t.value("  CPU / freshly started dockerd and containerd", "×", count, fresh[0]/fresh[1])
+	t.value(fmt.Sprint(count, " Docker containers: VmRSS of agent and DNS server"), "MB", count, totalResidentMB(b, with.pids(b)))
+	t.value("  dockerd and containerd, without the shims", "MB", count, totalResidentMB(b, without.daemonPIDs()))
 }
 
-// each calls fn for 0 … n-1, some at once, and fails the benchmark if any fails.
-func each(b testing.TB, what string, n int, fn func(i int) error) {
+// totalResidentMB adds up the resident sets of processes. Pages that two of them share count twice.
+func totalResidentMB(b *testing.B, pids []int) (total float64) {
+	for _, pid := range pids {
+		total += residentMB(b, pid)
+	}
+	return total
+}
+
+// settle brings dockerd into the state that it approaches during a long idle time.
+//
+// An idle dockerd mostly renews the read deadline of each container's DNS socket. At first each deadline wakes the
+// process separately. Deadlines that have once expired together are renewed together, so every delay of the process
+// merges some wake-ups. Stopping dockerd for longer than the deadline merges all of them, which gives its lowest CPU usage.
+func (d *dockerd) settle() {
+	const readDeadline = 2 * time.Second
+	stopErr := d.cmd.Process.Signal(syscall.SIGSTOP)
+	time.Sleep(readDeadline + time.Second)
+	if err := errors.Join(stopErr, d.cmd.Process.Signal(syscall.SIGCONT)); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+// startIdleDocker returns a node and a machine without Stellar, which both run the same compose project.
+func startIdleDocker(b *testing.B) (with, without *node) {
 	b.Helper()
-	p := newProgress(what, n)
-	slots := make(chan struct{}, benchAtOnce)
-	var wait sync.WaitGroup
-	var mu sync.Mutex // guards errs
-	var errs []error
-	for i := range n {
-		slots <- struct{}{}
-		wait.Go(func() {
-			defer func() { <-slots }()
-			if err := fn(i); err != nil {
-				mu.Lock()
-				defer mu.Unlock()
-				errs = append(errs, err)
-			}
-		})
+	in := newLab(b)
+	site := in.newSite(10)
+	with = in.newNode(nodeOptions{docker: debianDocker}).atSite(site, 11)
+	without = in.newNode(nodeOptions{docker: debianDocker}).atSite(site, 12)
+	with.startAgent()
+	with.cli("cluster", "init", "--network", "auto")
+	with.awaitReady()
+	ours, theirs := with.project("idle", ""), without.project("idle", "")
+	file := composeServer + "services:\n"
+	p := newProgress("services", idleServices)
+	for i := range idleServices { // One `up` for all services could exceed a command's timeout.
+		file += fmt.Sprintf("  service%d: {<<: *server, scale: %d}\n", i, idleReplicas)
+		ours.write("compose.yaml", file)
+		ours.compose("up", "-d")
+		theirs.write("compose.yaml", file)
+		theirs.plain("up", "-d")
 		p.done(i)
 	}
-	wait.Wait()
-	if err := errors.Join(errs...); err != nil {
-		b.Fatalf("%s: %v", what, err)
+	if got, want := len(with.endpoints()), idleServices*idleReplicas; got != want {
+		b.Fatalf("the node has %d endpoints, want %d", got, want)
 	}
+	return with, without
 }
 
-// remove deletes a container and its task.
-func (n *node) remove(id string) error {
-	_, err1 := n.containerd.Ctr("-n", "default", "tasks", "rm", "-f", id)
-	_, err2 := n.containerd.Ctr("-n", "default", "containers", "rm", id)
-	return errors.Join(err1, err2)
-}
+// daemonPIDs are those of the machine's dockerd and containerd.
+func (b *node) daemonPIDs() []int { return []int{b.daemon.cmd.Process.Pid, b.containerd.PID()} }
 
-// cpuTime is the user and system time of a process so far.
-func cpuTime(b testing.TB, pid int) time.Duration {
+// pids are those of the node's agent and DNS server.
+func (n *node) pids(b *testing.B) []int { return []int{n.agent.Process.Pid, serverPID(b, n)} }
+
+// idleCPUs returns the CPU time that each group of processes uses during d, in percent of one core. It
+// waits idleSettle first.
+func idleCPUs(b *testing.B, d time.Duration, groups ...[]int) []float64 {
 	b.Helper()
-	// This is the clock of clock_getcpuclockid(3). It counts nanoseconds; /proc/PID/stat has steps of 10 ms.
-	const schedulerClock = 2
-	var used unix.Timespec
-	if err := unix.ClockGettime(int32(^pid<<3|schedulerClock), &used); err != nil {
-		b.Fatalf("CPU time of process %d: %v", pid, err)
-	}
-	return time.Duration(used.Nano())
-}
-
-func residentMB(b testing.TB, pid int) float64 {
-	b.Helper()
-	return memoryMB(b, pid, "VmRSS")
-}
-
-// memoryMB is a line of /proc/PID/status.
-func memoryMB(b testing.TB, pid int, line string) float64 {
-	b.Helper()
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		b.Fatal(err)
-	}
-	for text := range strings.Lines(string(data)) {
-		if f := strings.Fields(text); len(f) == 3 && f[0] == line+":" {
-			kb, err := strconv.ParseFloat(f[1], 64)
-			if err != nil {
-				b.Fatal(err)
+	used := make([]float64, len(groups))
+	add := func(sign float64) {
+		for i, pids := range groups {
+			for _, pid := range pids {
+				used[i] += sign * cpuTime(b, pid).Seconds()
 			}
-			return kb / 1024
 		}
 	}
-	b.Fatalf("no %s of process %d", line, pid)
-	return 0
+	pause("settle", min(idleSettle, d))
+	add(-1)
+	took := pause("idle", d)
+	add(1)
+	for i := range used {
+		used[i] *= 100 / took.Seconds()
+	}
+	return used
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -100,4 +101,41 @@ func load() string {
 		return "unknown"
 	}
 	return fmt.Sprint(strings.Join(f[:3], " "))
+}
+
+// cpuTime is the user and system time of a process so far.
+func cpuTime(b testing.TB, pid int) time.Duration {
+	b.Helper()
+	// This is the clock of clock_getcpuclockid(3). It counts nanoseconds; /proc/PID/stat has steps of 10 ms.
+	const schedulerClock = 2
+	var used unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|schedulerClock), &used); err != nil {
+		b.Fatalf("CPU time of process %d: %v", pid, err)
+	}
+	return time.Duration(used.Nano())
+}
+
+func residentMB(b testing.TB, pid int) float64 {
+	b.Helper()
+	return memoryMB(b, pid, "VmRSS")
+}
+
+// memoryMB is a line of /proc/PID/status.
+func memoryMB(b testing.TB, pid int, line string) float64 {
+	b.Helper()
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		b.Fatal(err)
+	}
+	for text := range strings.Lines(string(data)) {
+		if f := strings.Fields(text); len(f) == 3 && f[0] == line+":" {
+			kb, err := strconv.ParseFloat(f[1], 64)
+			if err != nil {
+				b.Fatal(err)
+			}
+			return kb / 1024
+		}
+	}
+	b.Fatalf("no %s of process %d", line, pid)
+	return 0
 }

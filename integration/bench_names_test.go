@@ -20,7 +20,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
@@ -38,14 +37,10 @@ const (
 	askRounds   = 9
 	askSeconds  = 2
 	corednsPort = "5353"
-	zoneChanges = 500
-	zoneLocal   = 200 // containers of the node itself
-	// Changes come one by one. A node spends at most a tenth of its time on reading its endpoints.
-	changePause, localChangePause = time.Millisecond, 10 * time.Millisecond
 )
 
 // benchNames measures the DNS server of a node and CoreDNS with the same names, asked by
-// the same container at the same address, in turns, and how soon a change is answered.
+// the same container at the same address, in turns.
 func benchNames(b *testing.B, t *table) {
 	n := startNode(b, nodeOptions{mode: "bridge", build: installed(b, binary)})
 	e := n.start(unique("ask"))
@@ -70,16 +65,6 @@ func benchNames(b *testing.B, t *table) {
 	t.spread("  CoreDNS "+corednsVersion(b), "/s", rate[1])
 	t.ratio("questions / CoreDNS's", rate[0], rate[1])
 	compareMemory(b, t, ours, theirs, ask)
-	t.spread(fmt.Sprintf("one of %d containers changes its name in the state → answered", zoneNames), "ms",
-		zone.changes(asks, scaled(zoneChanges), changePause, zone.renamed))
-	zone.fillLocal()
-	t.spread(fmt.Sprintf("one of the node's own %d containers changes its name → answered, without listing the agent's endpoints", zoneLocal), "ms",
-		zone.changes(asks, scaled(zoneChanges), localChangePause, zone.renamedLocal))
-	for i := range zoneNames {
-		zone.set(i)
-	}
-	t.spread(fmt.Sprintf("one of %d names set by hand changes → answered", zoneNames), "ms",
-		zone.changes(asks, scaled(zoneChanges), changePause, zone.set))
 }
 
 // installed copies a program in small writes, as a package manager does. How much of a program is
@@ -127,12 +112,9 @@ type namedZone struct {
 	own    *feeder.Announcer
 	names  []string // below the network
 	addrs  []netip.Addr
-	owners []ipam.Owner
-	fences []ipam.Fence
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards state
 	state *ipam.State
-	local []feeder.Endpoint
 }
 
 // fillZone stops the agent of a node, which its DNS server survives, and does what that did:
@@ -151,11 +133,7 @@ func fillZone(b *testing.B, n *node, gateway, client netip.Addr) *namedZone {
 	subnet := netip.PrefixFrom(client, 22).Masked()
 	z.own = feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Node: manyID(0), View: z.view, // it proposes nothing: the state lacks the node's leases
-		Endpoints: func() ([]netip.Prefix, []feeder.Endpoint) {
-			z.mu.Lock()
-			defer z.mu.Unlock()
-			return []netip.Prefix{subnet}, slices.Clone(z.local)
-		},
+		Endpoints: func() ([]netip.Prefix, []feeder.Endpoint) { return []netip.Prefix{subnet}, nil },
 	})
 	z.feeder = feeder.NewFeeder(feeder.FeederConfig{
 		Node: manyID(0), Own: z.own,
@@ -194,41 +172,17 @@ func (z *namedZone) fill(node ipam.NodeID) {
 	addr := sub.Prefix.Addr().Next()
 	for range zonePerNode {
 		addr = addr.Next()
-		i := len(z.names)
-		z.names, z.addrs, z.fences = append(z.names, fmt.Sprintf("container-%d", i)), append(z.addrs, addr), append(z.fences, sub.Fence())
-		z.owners = append(z.owners, hashedOwner(z.names[i]))
-		z.apply(z.bind(i), ipam.MarkLease{Fence: sub.Fence(), Addr: addr, Owner: z.owners[i], State: ipam.Attached})
+		name := fmt.Sprintf("container-%d", len(z.names))
+		owner := hashedOwner(name)
+		z.names, z.addrs = append(z.names, name), append(z.addrs, addr)
+		z.apply(ipam.BindLease{Fence: sub.Fence(), Addr: addr, Owner: owner, Hostname: name},
+			ipam.MarkLease{Fence: sub.Fence(), Addr: addr, Owner: owner, State: ipam.Attached})
 	}
 }
 
 // hashedOwner returns a container with an id as nerdctl makes it, which gives it a second name.
 func hashedOwner(name string) ipam.Owner {
 	return ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: fmt.Sprintf("%x", sha256.Sum256([]byte(name))), Created: 1, Interface: "eth0"}
-}
-
-// fillLocal gives the node itself its containers.
-func (z *namedZone) fillLocal() {
-	defer z.own.Changed()
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	for i := range zoneLocal {
-		name, addr := fmt.Sprint("local-", i), netip.AddrFrom4([4]byte{172, 16, 1, byte(i)})
-		z.local = append(z.local, feeder.Endpoint{Owner: hashedOwner(name), Addr: addr, Network: ipam.DefaultNetwork, Hostname: name, Attached: true, Known: true})
-	}
-}
-
-// renamedLocal gives a container of the node itself another name.
-func (z *namedZone) renamedLocal(i int) (name string, addr netip.Addr) {
-	defer z.own.Changed()
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	e := &z.local[i%zoneLocal]
-	e.Names.Primary = fmt.Sprint("local-renamed-", i)
-	return e.Names.Primary + inDefault, e.Addr
-}
-
-func (z *namedZone) bind(i int) ipam.Command {
-	return ipam.BindLease{Fence: z.fences[i], Addr: z.addrs[i], Owner: z.owners[i], Hostname: z.names[i]}
 }
 
 func (z *namedZone) view(fn func(*ipam.State)) {
@@ -253,43 +207,6 @@ func (z *namedZone) apply(c ...ipam.Command) {
 		z.b.Fatal(err)
 	}
 	z.feeder.Applied(out.Deltas)
-}
-
-// renamed gives a container another name.
-func (z *namedZone) renamed(i int) (name string, addr netip.Addr) {
-	z.names[i] = fmt.Sprintf("renamed-%d", i)
-	z.apply(z.bind(i))
-	return z.names[i] + inDefault, z.addrs[i]
-}
-
-// set is what `stellar dns set` does.
-func (z *namedZone) set(i int) (name string, addr netip.Addr) {
-	addr = netip.AddrFrom4([4]byte{192, 168, byte(z.state.Index() >> 8), byte(z.state.Index())})
-	z.apply(ipam.Set{Key: fmt.Sprintf("%sset-%d", ipam.SettingName, i), Value: addr.String()})
-	return fmt.Sprintf("set-%d.stellar.internal", i), addr
-}
-
-// changes changes names, one after the other, and asks for each until it is answered.
-func (z *namedZone) changes(asks *asker, count int, pause time.Duration, change func(i int) (string, netip.Addr)) (took samples) {
-	z.b.Helper()
-	p := newProgress("names changed", count)
-	for k := range count {
-		began := time.Now()
-		name, addr := change(k * zoneNames / count)
-		for {
-			got, err := asks.ask(name)
-			if len(got) == 1 && got[0] == addr.String() {
-				break
-			}
-			if time.Since(began) > quiet {
-				z.b.Fatalf("%s is not answered: %v %v", name, got, err)
-			}
-		}
-		took.add(time.Since(began))
-		time.Sleep(pause)
-		p.done(k + 1)
-	}
-	return took
 }
 
 // questions writes what dnsperf asks: for each name once, in any order, then anew.

@@ -97,3 +97,16 @@ func runReferencePlugin(b *testing.B, host *testx.NetNS, plugin, command, id str
 	}
 	return out.Bytes()
 }
+
+const vxlanMTU = 1450
+
+// addVXLAN routes the other host's subnet of a /16 through a VXLAN, as flannel does. The i-th host
+// has the subnet NETWORK.I+1.0/24.
+func addVXLAN(b *testing.B, host *testx.NetNS, i int, network string) {
+	b.Helper()
+	host.Run(b, "sh", "-ec", fmt.Sprintf(`sysctl -qw net.ipv4.ip_forward=1
+		ip link add vx0 address 02:00:00:00:00:0%[2]d up type vxlan id 7 remote 192.0.2.%[3]d dstport 4789 dev eth0
+		ip address add %[1]s.%[2]d.0/32 dev vx0
+		ip route add %[1]s.%[3]d.0/24 via %[1]s.%[3]d.0 dev vx0 onlink
+		ip neighbour add %[1]s.%[3]d.0 lladdr 02:00:00:00:00:0%[3]d dev vx0 nud permanent`, network, i+1, 2-i))
+}

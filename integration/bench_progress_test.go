@@ -1,9 +1,12 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 )
 
@@ -75,5 +78,32 @@ func goesOn(section string) (stop func()) {
 	return func() {
 		close(end)
 		<-ended
+	}
+}
+
+// each calls fn for 0 … n-1, some at once, and fails the benchmark if any fails.
+func each(b testing.TB, what string, n int, fn func(i int) error) {
+	b.Helper()
+	p := newProgress(what, n)
+	const atOnce = 4
+	slots := make(chan struct{}, atOnce)
+	var wait sync.WaitGroup
+	var mu sync.Mutex // guards errs
+	var errs []error
+	for i := range n {
+		slots <- struct{}{}
+		wait.Go(func() {
+			defer func() { <-slots }()
+			if err := fn(i); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				errs = append(errs, err)
+			}
+		})
+		p.done(i)
+	}
+	wait.Wait()
+	if err := errors.Join(errs...); err != nil {
+		b.Fatalf("%s: %v", what, err)
 	}
 }

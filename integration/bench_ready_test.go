@@ -16,11 +16,10 @@ const (
 	readyBursts = 2000 // programs started in bursts
 	readyBurst  = 50
 	readyBare   = 500 // the same without the hold, for comparison
-	readyPairs  = 100 // with and without, in turns
 )
 
 // benchReady measures how many programs have their network at their first
-// instruction, told by programs that look and exit, and what that costs.
+// instruction, told by programs that look and exit.
 func benchReady(b *testing.B, t *table) {
 	held, bare := readyNode(b, true), readyNode(b, false)
 	for _, s := range []struct {
@@ -36,17 +35,6 @@ func benchReady(b *testing.B, t *table) {
 		p := newProgress("programs that look, "+strings.TrimPrefix(strings.TrimSpace(s.what), "network at the first instruction, "), total)
 		t.value(s.what, "%", total, percentOf(s.n.firstInstruction(p, s.prefix, total, s.burst, networked()), total))
 	}
-
-	var with, without samples
-	p := newProgress("ctr run with and without the hold", scaled(readyPairs))
-	for i := range scaled(readyPairs) {
-		with.add(held.timed(fmt.Sprintf("with%d", i)))
-		without.add(bare.timed(fmt.Sprintf("without%d", i)))
-		p.done(i)
-	}
-	t.spread("ctr run of a program that ends at once, held", "ms", with)
-	t.spread("  without the hold", "ms", without)
-	t.value("  the hold adds", "ms", len(with), max(0, with.quantile(0.5)-without.quantile(0.5)))
 }
 
 func percentOf(got, of int) float64 { return 100 * float64(got) / float64(of) }

@@ -17,21 +17,16 @@ import (
 const (
 	flowRounds    = 21
 	firstHostPort = 20_000
-	// grantFrom and grantTo are the networks that are measured. The first has a grant to the second.
+	// grantFrom and grantTo are two networks with a grant for the measured port. The traffic stays in the first.
 	grantFrom, grantTo = 1, 2
 )
 
 // nodeLoad is what each node of a benchmark has. Network 0 is `default`, and every fourth is internal.
 type nodeLoad struct {
 	networks, grants, ports, containers int
-	config                              string // of its agents
-	build                               string // as node.build
 }
 
-var (
-	realistic = nodeLoad{networks: 20, grants: 50, ports: 50, containers: 200}
-	tenfold   = nodeLoad{networks: 200, grants: 500, ports: 500, containers: 200}
-)
+var realistic = nodeLoad{networks: 20, grants: 50, ports: 50, containers: 200}
 
 func networkName(k int) string {
 	if k == 0 {
@@ -52,8 +47,9 @@ func (l nodeLoad) populate(what string, add func(network int, ports []int), half
 			halfway()
 		}
 		var ports []int
-		for ; !isInternal(i%l.networks) && next < l.ports && len(ports) < l.ports/realistic.ports; next++ {
-			ports = append(ports, firstHostPort+next)
+		if !isInternal(i%l.networks) && next < l.ports {
+			ports = []int{firstHostPort + next}
+			next++
 		}
 		add(i%l.networks, ports)
 		p.done(i + 1)
@@ -73,7 +69,7 @@ func publishLabel(ports []int) string {
 func (l nodeLoad) startCluster(b *testing.B) []*node {
 	b.Helper()
 	lan := testx.NewLAN(b, 2)
-	o := nodeOptions{mode: config.ModeBridge, config: l.config, build: l.build}
+	o := nodeOptions{mode: config.ModeBridge}
 	nodes := []*node{newSiteNode(b, lan, 0, o), newSiteNode(b, lan, 1, o)}
 	form(nodes)
 	first := nodes[0]
@@ -107,21 +103,17 @@ func pathsOf(guests [2][2]guest) paths {
 	return paths{guests[0][0].to(guests[0][1]), guests[0][0].to(guests[1][1])}
 }
 
-// stellarPaths are the flows in a named network, in `default`, and through a grant.
-type stellarPaths struct{ named, bridge, granted paths }
-
-// byStellar starts a cluster, and attaches namespaces as CNI's ADD does.
-func (l nodeLoad) byStellar(b *testing.B) stellarPaths {
+// byStellar starts a cluster, and attaches namespaces as CNI's ADD does. It returns the flows in a named network and in `default`.
+func (l nodeLoad) byStellar(b *testing.B) (inNamed, inDefault paths) {
 	b.Helper()
-	var named, bridge, granted [2][2]guest
+	var named, bridge [2][2]guest
 	for i, n := range l.startCluster(b) {
 		l.populate("containers on node "+n.name, func(network int, ports []int) { n.addGuest(network, ports) }, func() {
 			named[i] = [2]guest{n.addGuest(grantFrom, nil), n.addGuest(grantFrom, nil)}
 			bridge[i] = [2]guest{n.addGuest(0, nil), n.addGuest(0, nil)}
-			granted[i] = [2]guest{named[i][0], n.addGuest(grantTo, nil)}
 		})
 	}
-	return stellarPaths{pathsOf(named), pathsOf(bridge), pathsOf(granted)}
+	return pathsOf(named), pathsOf(bridge)
 }
 
 func (n *node) addGuest(network int, ports []int) guest {
@@ -142,15 +134,10 @@ func (n *node) addGuest(network int, ports []int) guest {
 
 // The sides of benchRealistic, as they are named in its rows.
 const (
-	sideNamed       = "in a named network"
-	sideBridge      = "in default, on the bridge"
-	sideGranted     = "through a grant"
-	sideHandRouted  = "by hand, routed"
-	sideHandBridged = "by hand, on a bridge"
-	sidePlugins     = "CNI's plugins"
-	sideVXLAN       = "CNI's plugins and VXLAN"
-	sideTenfold     = ", tenfold"
-	sideFast        = ", fast path"
+	sideNamed   = "in a named network"
+	sideBridge  = "in default, on the bridge"
+	sidePlugins = "CNI's plugins"
+	sideVXLAN   = "CNI's plugins and VXLAN"
 )
 
 type side struct {
@@ -158,20 +145,11 @@ type side struct {
 	paths
 }
 
-// benchRealistic measures the realistic node beside the same topology without rules, CNI's plugins,
-// a node with ten times the networks, grants and ports, and one with the fast path.
+// benchRealistic measures the realistic node beside CNI's plugins.
 func benchRealistic(b *testing.B, t *table) {
-	withFastPath := realistic
-	withFastPath.config = fastPathConfig
-	own, large, fast := realistic.byStellar(b), tenfold.byStellar(b), withFastPath.byStellar(b)
-	bridged, routed := byHand(b)
+	named, bridge := realistic.byStellar(b)
 	plugins, vxlan := byPlugins(b)
-	sides := []side{
-		{sideHandRouted, routed}, {sideNamed + sideFast, fast.named}, {sideNamed, own.named}, {sideNamed + sideTenfold, large.named},
-		{sideGranted + sideFast, fast.granted}, {sideGranted, own.granted}, {sideGranted + sideTenfold, large.granted},
-		{sideHandBridged, bridged}, {sideBridge + sideFast, fast.bridge}, {sideBridge, own.bridge}, {sideBridge + sideTenfold, large.bridge},
-		{sidePlugins, plugins}, {sideVXLAN, vxlan},
-	}
+	sides := []side{{sideNamed, named}, {sideBridge, bridge}, {sidePlugins, plugins}, {sideVXLAN, vxlan}}
 	for _, m := range []flowMeasure{smallPackets, tcpStream, roundTrips, connections} {
 		compareSides(b, t, m, 0, sides[:len(sides)-1]) // one node needs no VXLAN
 		compareSides(b, t, m, 1, sides)
@@ -212,20 +190,10 @@ func (r sideResults) ratio(own, other string) {
 // compareSides adds the rows of one measure on one path.
 func compareSides(b *testing.B, t *table, m flowMeasure, path int, sides []side) {
 	results := measureSides(b, t, "", flowRounds, m, path, sides)
-	ratio := results.ratio
-	ratio(sideNamed, sideHandRouted)
-	ratio(sideBridge, sideHandBridged)
-	ratio(sideGranted, sideHandRouted)
-	ratio(sideNamed+sideFast, sideHandRouted)
-	ratio(sideBridge+sideFast, sideHandBridged)
-	ratio(sideGranted+sideFast, sideGranted)
-	for _, own := range []string{sideNamed, sideBridge, sideNamed + sideFast, sideBridge + sideFast} {
-		ratio(own, sidePlugins)
+	for _, own := range []string{sideNamed, sideBridge} {
+		results.ratio(own, sidePlugins)
 		if results.samples[sideVXLAN] != nil {
-			ratio(own, sideVXLAN)
+			results.ratio(own, sideVXLAN)
 		}
-	}
-	for _, own := range []string{sideNamed, sideBridge, sideGranted} {
-		ratio(own+sideTenfold, own)
 	}
 }

@@ -123,3 +123,17 @@ func scratch(b *testing.B) string {
 	}
 	return dir
 }
+
+// alternate measures the sides in turns, another one first in each round.
+func alternate(what string, rounds int, sides ...func() float64) []samples {
+	out := make([]samples, len(sides))
+	p := newProgress(what+", rounds", rounds)
+	for i := range rounds {
+		for k := range sides {
+			k = (i + k) % len(sides)
+			out[k] = append(out[k], sides[k]())
+		}
+		p.done(i + 1)
+	}
+	return out
+}

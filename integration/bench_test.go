@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -23,11 +22,8 @@ func BenchmarkTable(b *testing.B) {
 		name  string
 		bench func(*testing.B, *table)
 	}{
-		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"Node", benchOneNode},
-		{"Runtime", benchRuntime}, {"Join", benchJoin}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
-		{"Throughput", benchThroughput}, {"Realistic", benchRealistic}, {"Idle", benchRealisticIdle}, {"Tunnel", benchTunnel},
-		{"Names", benchNames}, {"Ports", benchPorts}, {"Compose", benchCompose}, {"Docker", benchDocker},
-		{"Forward", benchForward}, {"Visitor", benchVisitor}, {"Exit", benchExit}, {"External", benchExternal}, {"IPv6", benchIPv6},
+		{"Followers", benchFollowers}, {"Realistic", benchRealistic}, {"Idle", benchIdle},
+		{"Names", benchNames}, {"Docker", benchDocker}, {"Visitor", benchVisitor},
 		// These sections start thousands of containers in bursts, which is the heaviest load on the machine. They come
 		// last, so that a failure of the machine under that load costs no other section's results.
 		{"Commands", benchCommands}, {"Ready", benchReady},
@@ -38,38 +34,11 @@ func BenchmarkTable(b *testing.B) {
 
 // newTable is an empty table that is published when the benchmark ends.
 func newTable(b *testing.B) *table {
-	buildAll(b)
 	t := &table{commit: commit(b), report: bench.Report{Machine: describeMachine(b)}}
 	// Nothing that is begun before is ended after this: what fails below still shows what
 	// was measured, and a missed floor makes no node dump its log.
 	b.Cleanup(func() { t.publish(b) })
 	return t
-}
-
-// buildAll builds what sections measure beside the agent, which is built already: all of
-// it is of one commit.
-func buildAll(b *testing.B) {
-	b.Helper()
-	runcWrapper(b)
-	if err := cniPlugins(); err != nil {
-		b.Fatal(err)
-	}
-}
-
-// baselineRelease is the release that attach latency and memory are compared with. The manual's figures and the
-// limits are ratios to it. Its agents never share a cluster with the program under test.
-var baselineRelease = release{"2bc412c", 2}
-
-// benchOneNode measures one node, partly against a node that runs baselineRelease.
-func benchOneNode(b *testing.B, t *table) {
-	tell("building release %s …", baselineRelease.commit)
-	baseline := baselineRelease.build(b)
-	benchByEvents(b, t, baseline)
-	n := startBenchNode(b, true, "")
-	benchHeld(b, t, n)
-	benchCNI(b, t, n)
-	_ = n.stopAgent(syscall.SIGTERM)
-	benchIdle(b, t, baseline)
 }
 
 // section runs a part of the table and keeps its rows under its name.

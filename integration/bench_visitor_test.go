@@ -10,10 +10,10 @@ import (
 	"net/http"
 	"net/netip"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
+	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"stellar.io/stellar/internal/testx/sshd"
@@ -23,10 +23,6 @@ import (
 const (
 	downloadBytes, pageBytes = 60 << 20, 2 << 10
 	visitorRounds            = 5
-	// Each sample of a page's time is the median of pagesPerSample requests, during concurrentDownloads downloads that have
-	// run for queueFillTime.
-	pagesPerSample, concurrentDownloads = 11, 4
-	queueFillTime                       = 2 * time.Second
 )
 
 // benchVisitor measures what a visitor gets from a site at home: through a forwarded port, through bare WireGuard, and through
@@ -38,21 +34,17 @@ func benchVisitor(b *testing.B, t *table) {
 	addresses := append([]string{publishByStellar(b, site)}, publishByHand(b, site)...)
 	site.limitToHomeLine(b, 10)
 
-	var downloads, pages []func() float64
+	var downloads []func() float64
 	for _, address := range addresses {
 		wait.Until(b, address+" answers", func() error { return client.fetch(b.Context(), address, "/page") })
 		downloads = append(downloads, func() float64 { return downloadBytes * 8 / 1e6 / client.timeFetch(b, address, "/download").Seconds() })
-		pages = append(pages, func() float64 { return client.timePageDuringDownloads(b, address) })
 	}
 	rates := alternate("downloads", scaled(visitorRounds), downloads...)
-	times := alternate("pages during downloads", scaled(visitorRounds), pages...)
 	for i, side := range sides {
 		t.spread("a download, by "+side, "Mbit/s", rates[i])
-		t.spread("a small page during four downloads, by "+side, "ms", times[i])
 	}
 	for i, baseline := range sides[1:] {
 		t.ratio("download, forwarded port / "+baseline, rates[0], rates[1+i])
-		t.ratio("time of a page, forwarded port / "+baseline, times[0], times[1+i])
 	}
 }
 
@@ -147,27 +139,34 @@ func (c visitor) timeFetch(b *testing.B, address, path string) time.Duration {
 	return time.Since(began)
 }
 
-// timePageDuringDownloads returns one sample of a small page's time, in milliseconds.
-func (c visitor) timePageDuringDownloads(b *testing.B, address string) float64 {
-	b.Helper()
-	ctx, cancel := context.WithCancel(b.Context())
-	var downloads sync.WaitGroup
-	defer downloads.Wait()
-	defer cancel()
-	for range concurrentDownloads {
-		downloads.Go(func() {
-			for ctx.Err() == nil {
-				if err := c.fetch(ctx, address, "/download"); err != nil && ctx.Err() == nil {
-					b.Errorf("a download from %s fails: %v", address, err)
-					return
-				}
-			}
-		})
+// These are wg-quick's defaults on an Ethernet link.
+const bareWireGuardPort, bareWireGuardMTU = 51820, 1420
+
+func newWireGuardKey(b *testing.B) wgtypes.Key {
+	key, err := wgtypes.GeneratePrivateKey()
+	if err != nil {
+		b.Fatal(err)
 	}
-	time.Sleep(queueFillTime)
-	var times samples
-	for range pagesPerSample {
-		times.add(c.timeFetch(b, address, "/page"))
+	return key
+}
+
+// startWireGuard configures the WireGuard interface of a machine that has no agent.
+func (m *node) startWireGuard(key wgtypes.Key, peer wgtypes.PeerConfig) {
+	m.t.Helper()
+	if _, err := m.host.Output("ip", "link", "show", m.wgName); err != nil { // Only a device in user space exists already.
+		m.host.Run(m.t, "ip", "link", "add", m.wgName, "type", "wireguard")
 	}
-	return times.quantile(0.5)
+	err := m.host.Do(func() error {
+		client, err := wgctrl.New()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		port := bareWireGuardPort
+		return client.ConfigureDevice(m.wgName, wgtypes.Config{PrivateKey: &key, ListenPort: &port, Peers: []wgtypes.PeerConfig{peer}})
+	})
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	m.host.Run(m.t, "ip", "link", "set", m.wgName, "mtu", fmt.Sprint(bareWireGuardMTU), "up")
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/cluster/pki"
-	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -24,7 +23,6 @@ import (
 type manyCrowd struct {
 	list  []*crowdNode
 	first int
-	hosts int // so many of them have one
 }
 
 // crowdNode is one follower.
@@ -33,8 +31,6 @@ type crowdNode struct {
 	number int
 	seen   *changes
 	made   int // leases so far
-
-	networks *networks.Manager // of its host, if it has one
 }
 
 // CrowdArgs are the arguments of Crowd.Make.
@@ -198,19 +194,11 @@ func (n *crowdNode) bind() error {
 	return err
 }
 
-// CrowdStats is what the followers of a process know.
-type CrowdStats struct {
-	Following map[ipam.NodeID]int // how many follow which server
-	Snapshots uint64              // received by all of them
-}
-
-// Stats answers it.
-func (m *manyCrowd) Stats(_ None, r *CrowdStats) error {
-	r.Following = map[ipam.NodeID]int{}
+// Following answers how many followers each server has.
+func (m *manyCrowd) Following(_ None, r *map[ipam.NodeID]int) error {
+	*r = map[ipam.NodeID]int{}
 	for _, n := range m.list {
-		st := n.store.Stats()
-		r.Following[st.Following]++
-		r.Snapshots += st.Received
+		(*r)[n.store.Stats().Following]++
 	}
 	return nil
 }

@@ -9,10 +9,6 @@ import (
 	"net/rpc"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"runtime"
-	"runtime/pprof"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -28,7 +24,7 @@ const manyVerb = "many-nodes"
 // serveMany is such a process.
 func serveMany() error {
 	s := rpc.NewServer()
-	for name, service := range map[string]any{"Server": &manyServer{}, "Crowd": &manyCrowd{}, "Process": &manyProcess{}} {
+	for name, service := range map[string]any{"Server": &manyServer{}, "Crowd": &manyCrowd{}} {
 		if err := s.RegisterName(name, service); err != nil {
 			return err
 		}
@@ -47,37 +43,8 @@ func monotonic() int64 {
 	return t.Nano()
 }
 
-// manyProcess is what each of the processes can do.
-type manyProcess struct{}
-
-// Profile is where the processor's time goes; ProfileArgs says for how long it looks,
-// and which file it writes.
-func (*manyProcess) Profile(a ProfileArgs, _ *None) error {
-	f, err := os.Create(a.Path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if a.For == 0 {
-		runtime.GC()
-		return pprof.WriteHeapProfile(f)
-	}
-	if err := pprof.StartCPUProfile(f); err != nil {
-		return err
-	}
-	time.Sleep(a.For)
-	pprof.StopCPUProfile()
-	return nil
-}
-
 // None is no argument, or no answer.
 type None struct{}
-
-// ProfileArgs are the arguments of Process.Profile; For 0: a profile of the heap.
-type ProfileArgs struct {
-	Path string
-	For  time.Duration
-}
 
 // process is one of them, as the test sees it.
 type process struct {
@@ -192,25 +159,6 @@ func (p *process) written() int64 {
 		}
 	}
 	return n
-}
-
-// envProfiles is a directory that profiles of the measured moments go to.
-const envProfiles = "STELLAR_BENCH_PROFILES"
-
-// profile looks for a while where the processor's time goes, if somebody asked for it.
-func (p *process) profile(when string, d time.Duration) (wait func()) {
-	dir := os.Getenv(envProfiles)
-	if dir == "" {
-		return func() {}
-	}
-	done := make(chan error, 1)
-	path := filepath.Join(dir, strings.ReplaceAll(when+"-"+p.name, " ", "-"))
-	go func() { done <- p.try("Process.Profile", ProfileArgs{path, d}, &None{}, d+quiet) }()
-	return func() {
-		if err := <-done; err != nil {
-			p.t.Error(err)
-		}
-	}
 }
 
 func init() { verbs[manyVerb] = func([]string) error { return serveMany() } }

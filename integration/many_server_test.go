@@ -11,8 +11,8 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"stellar.io/stellar/api/peerapi"
@@ -21,6 +21,37 @@ import (
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
+
+const storeCluster = "abababababababababababababababab"
+
+// storeNode is a server or a follower: a store, and the port at which it speaks TLS with the others as an agent does.
+type storeNode struct {
+	id    ipam.NodeID
+	dir   string
+	port  *peer.Port
+	store *raftstore.Store
+}
+
+// storeBackend answers what the stores of other nodes ask, and nothing else.
+type storeBackend struct {
+	peerapi.Backend
+	node *storeNode
+}
+
+func (b storeBackend) Forward(ctx context.Context, request []byte) ([]byte, error) {
+	return b.node.store.HandleForward(ctx, request)
+}
+
+func (b storeBackend) FetchState(ctx context.Context, w io.Writer) error {
+	_, err := b.node.store.SnapshotSave(ctx, w)
+	return err
+}
+
+// client calls another node.
+func (n *storeNode) client(id ipam.NodeID, at string) *peerapi.Client {
+	hostPort := at[strings.IndexByte(at, '@')+1:] // also without an id
+	return peerapi.NewClient(n.port.HTTPClient(id), "https://"+hostPort, id.Short())
+}
 
 // manyServer is a process with one member of Raft. Its methods are called by the test.
 type manyServer struct {
@@ -192,23 +223,22 @@ func (m *manyServer) Fill(nodes []int, _ *None) error {
 
 // ServerStats is what a server says of itself.
 type ServerStats struct {
-	State     string
-	Voters    int
-	Index     uint64
-	Followers int
-	Hash      string
+	State  string
+	Voters int
+	Index  uint64
+	Hash   string
 }
 
 // Stats answers what the server knows.
 func (m *manyServer) Stats(_ None, r *ServerStats) error {
 	st := m.node.store.Stats()
-	r.State, r.Voters, r.Index, r.Followers = st.State, st.Voters, st.AppliedIndex, len(m.node.store.FollowedBy())
+	r.State, r.Voters, r.Index = st.State, st.Voters, st.AppliedIndex
 	_, sum, err := m.node.store.Hash(context.Background(), 0)
 	r.Hash = fmt.Sprintf("%x", sum)
 	return err
 }
 
-// ChangeArgs are the arguments of Crowd.Change: a node joins and gets a subnet, or it is
+// ChangeArgs are the arguments of Server.Change: a node joins and gets a subnet, or it is
 // removed, whose subnet this was.
 type ChangeArgs struct {
 	Node   int
@@ -271,8 +301,7 @@ func (m *manyServer) Seen(index uint64, at *int64) error {
 
 // changes notes when a node's state showed that subnets had changed.
 type changes struct {
-	told atomic.Pointer[func()] // is called after each, unless nil
-	mu   sync.Mutex             // guards list
+	mu   sync.Mutex // guards list
 	list []seenChange
 }
 
@@ -286,9 +315,6 @@ type seenChange struct {
 
 // applied is the store's OnApply, which is called when View shows it.
 func (c *changes) applied(index uint64, deltas []ipam.Delta) {
-	if fn := c.told.Load(); fn != nil {
-		defer (*fn)()
-	}
 	seen := seenChange{index: index, whole: deltas == nil}
 	for _, d := range deltas {
 		if put, ok := d.(ipam.SubnetPut); ok {

@@ -4,7 +4,9 @@ package integration
 
 import (
 	"math/rand/v2"
+	"syscall"
 	"testing"
+	"time"
 
 	"stellar.io/stellar/internal/testx/bench"
 )
@@ -26,4 +28,16 @@ func BenchmarkTargetLostEvents(b *testing.B) {
 
 func BenchmarkTargetRestore(b *testing.B) {
 	bench.Time(b, "a backup is restored → 500 later leases are claimed again", backupAndRestore(b, 1))
+}
+
+func BenchmarkTargetFollowedServerKilled(b *testing.B) {
+	servers, followers, _ := startFollowed(b)
+	server := followers[0].server(servers)
+	began := time.Now()
+	_ = server.stopAgent(syscall.SIGKILL)
+	bench.Time(b, "a follower's server is killed → its lease is committed", followers[0].committed(began, unique("after")))
+}
+
+func BenchmarkTargetClusterRestore(b *testing.B) {
+	bench.Time(b, "cluster restore → all surviving containers have names and routes", restoreLostServer(b).took)
 }

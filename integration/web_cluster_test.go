@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -71,18 +72,6 @@ func (p webTab) shows(selector string, want ...string) {
 	})
 }
 
-// pictures saves the view on a phone and on a desktop.
-func (p webTab) pictures(name string) {
-	for _, look := range []struct {
-		scheme string
-		width  int64
-	}{{"dark", 375}, {"light", 1200}} {
-		p.Scheme(look.scheme)
-		p.Resize(look.width, 760)
-		p.Save(fmt.Sprintf("../bin/pictures/cluster-%s-%d.png", name, look.width), chromedp.FullScreenshot(100))
-	}
-}
-
 // webCluster is a public server, two machines in one home and one in another.
 type webCluster struct{ server, home, pi, shed *node }
 
@@ -129,6 +118,34 @@ func (c webCluster) showsHealthySite(p webTab) {
 	p.open("networks")
 }
 
+// showsFaultsOfContainers adds a service without a ready replica and a forwarded port at which nothing listens, and removes both.
+func (c webCluster) showsFaultsOfContainers(p webTab) {
+	c.pi.serve("cache-1", "service", "cache", "ready", "tcp:6379") // Nothing listens there.
+	p.open("services")
+	p.shows("tbody tr", "web, web-2, shed, ready, 8081:80/tcp", "cache, cache-1, not ready")
+	p.Until(quiet, "a container without the label is no service", "!"+webSays("grafana"))
+	p.shows(".problems li", "service cache has no ready replica")
+	p.open("machines")
+	p.shows(".figure", "Services, 5, 1 failing")
+
+	c.server.eventually("the port is added", func() error {
+		_, err := c.server.run("port", "add", "8443", "cache-1:9")
+		return err
+	})
+	const problem = "no program of cache-1 listens at port 9/tcp"
+	c.server.awaitOutput(problem, "port", "ls")
+	p.shows(".public-port", "8443/tcp, "+problem)
+	p.shows("[aria-labelledby=problems-title] li", "8443/tcp of node server, "+problem+", look at the container's log")
+	c.server.cli("port", "rm", "8443")
+	for _, remove := range [][]string{{"tasks", "rm", "-f", "cache-1"}, {"containers", "rm", "cache-1"}} {
+		if out, err := c.pi.containerd.Ctr(remove...); err != nil {
+			c.pi.t.Fatalf("%v: %s", err, out)
+		}
+	}
+	p.shows(".figure", "Services, 4", "Problems, none found")
+	p.open("names")
+}
+
 // TestWebCluster: an open page follows a real cluster while it gets networks, names and ports
 // and loses a machine.
 func TestWebCluster(t *testing.T) {
@@ -144,7 +161,6 @@ func TestWebCluster(t *testing.T) {
 	p.shows(".state", "No published or forwarded ports")
 	p.open("networks")
 	p.shows(".state", "No grants")
-	p.pictures("empty")
 
 	projects := c.home
 	projects.project("shop", webShop).compose("up", "-d")
@@ -166,35 +182,31 @@ func TestWebCluster(t *testing.T) {
 	p.shows("tbody tr", "web.default.stellar.internal, service, 2 of 2 replicas, web-1 on pi, "+first.Address, "db.shop-back, shop-db-1 on home",
 		"printer, record, 192.168.1.7", "proxy.default, container", "home.node.stellar.internal")
 
+	c.showsFaultsOfContainers(p)
 	c.server.forward("2222", "app:80", "--network", "shop-front", "--allow-from", "203.0.113.7")
 
 	c.shed.powerOff()
 	p.shows("tbody tr", "web.default, 1 of 2 replicas, machine does not answer")
-	p.pictures("names")
 	p.open("machines")
 	p.shows("tbody tr", "shed, lost, dead")
 	p.shows(".machine, .figure, .line-label.down", "shed, dead", "1 dead", "✕ tunnel", "✕ relay via server")
 	p.shows(".public-port", "80/tcp, published, server, 192.0.2.1, proxy:80, Everyone", "2222/tcp, forwarded, app:80, on home, Only 203.0.113.7")
 	p.shows(".problems li, .figure", "node shed does not answer", "Public ports, ≥ 3, incomplete", "Services, 4", "Problems, 1 machine")
-	p.pictures("machines")
+	p.shows("[aria-labelledby=problems-title] li", "node shed, make sure that the machine runs")
+	p.Until(quiet, "nothing suggests to restart the agent of a machine that is off", "!"+webSays("restart"))
 	p.open("services")
 	p.shows("tbody tr", "shop-db-1, home, running", "web-1, pi, ready", "web-2, shed, machine does not answer")
-	p.pictures("services")
 	p.open("networks")
 	p.shows("tbody tr", "web-2 on shed, machine down")
-	p.pictures("networks")
 	p.open("ports")
 	p.shows(".notice", "No answer from shed")
-	p.pictures("ports")
 	p.open("endpoints")
 	p.shows("tbody tr", "shop-db-1, attached, home", "web-2, shed, machine down")
-	p.pictures("endpoints")
 
 	prefix := ula.From(netip.MustParsePrefix("fd12:3456:789a::/96"))
 	c.server.cli("cluster", "set", "ipv6-prefix=fd12:3456:789a::/96")
 	c.server.cli("cluster", "set", "ipv6=on", "--yes")
 	p.shows("tbody tr", "web-1, "+prefix.Addr(netip.MustParseAddr(first.Address)).String())
-	p.pictures("ipv6")
 	p.open("networks")
 	p.shows("tbody tr", "default, 10.64.0.0/12, fd12:3456:789a::a40:0/108")
 
@@ -206,4 +218,10 @@ func TestWebCluster(t *testing.T) {
 			t.Errorf("the console says: %s", problem)
 		}
 	}
+
+	if err := c.pi.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	p.open("machines")
+	p.shows("[aria-labelledby=problems-title] li", "agent of node pi does not answer, restart")
 }

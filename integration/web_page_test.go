@@ -4,29 +4,12 @@ package integration
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
-	"github.com/chromedp/chromedp"
-
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/chrome"
 )
-
-// startWeb starts a node with the web page and a browser on its host that has it open.
-func startWeb(t testing.TB) (*node, *chrome.Page) {
-	t.Helper()
-	file := writeConfig(t, webConfig)
-	n := startNode(t, nodeOptions{flags: []string{"--config", file}})
-	url := strings.TrimSpace(n.host.Run(t, binary, "web", "--config", file, "--data-dir", filepath.Join(n.dir, "data")))
-	p := chrome.Start(t, n.host, url).Page(t)
-	p.Scheme("light")
-	chrome.Run(p, chromedp.Navigate(url))
-	p.Until(quiet, "the page is live", webLive)
-	return n, p
-}
 
 const webLive = `document.getElementById("link").dataset.state === "live" && document.querySelector(".figures")`
 
@@ -34,16 +17,15 @@ func webSays(what string) string {
 	return fmt.Sprintf(`document.querySelector("main").textContent.includes(%q)`, what)
 }
 
-// TestWebPage: what a real agent knows is on its page, at once, and the page survives
-// the agent.
+// TestWebPage: what a real agent knows is on its page, at once. The page notices an agent that hangs or dies, and recovers.
 func TestWebPage(t *testing.T) {
 	t.Parallel()
-	n, p := startWeb(t)
-	view := func(name string) { p.Eval(fmt.Sprintf(`location.hash = "#/%s"`, name), nil) }
+	n := startNode(t, nodeOptions{config: webConfig})
+	p := openWeb(n)
 	p.Until(quiet, "the only machine, and how to add one", webSays("stellar node add"))
-	view("map")
+	p.open("map")
 	p.Until(quiet, "the node is on the map", `document.querySelectorAll(".tiles .tile.self").length === 1`)
-	view("endpoints")
+	p.open("endpoints")
 	p.Until(quiet, "no endpoints yet", webSays("No endpoints yet"))
 	e := n.start("web")
 	p.Until(quiet, "the container appears by itself", webSays("web")+" && "+webSays(e.Address))
@@ -51,18 +33,19 @@ func TestWebPage(t *testing.T) {
 	p.Until(quiet, "with all that is known of it", webSays("The attach took")+" && "+webSays(e.HostIfname))
 	n.runContainer(testx.Run{ID: "bad", Labels: networked("ip", "1.2.3.4.5")})
 	p.Until(quiet, "a rejection has its reason", webSays("rejected")+" && "+webSays("1.2.3.4.5"))
-	p.Save("../bin/pictures/agent-endpoints.png", chromedp.FullScreenshot(100))
-	view("events")
+	p.open("events")
 	p.Until(quiet, "the events", webSays("attach")+" && "+webSays("default/web"))
-	view("routes")
+	p.open("routes")
 	p.Until(quiet, "the own route, without drift", webSays("no drift")+" && "+webSays("stellar0"))
-	view("raft")
+	p.open("raft")
 	p.Until(quiet, "Raft", webSays("One voter")+` && document.querySelectorAll(".voters .leader").length === 1`)
-	p.Save("../bin/pictures/agent-raft.png", chromedp.FullScreenshot(100))
 
 	for _, problem := range p.Problems() {
 		t.Errorf("the console says: %s", problem)
 	}
+
+	p.noticesHungAgent()
+	p.followsStop(e)
 
 	if err := n.stopAgent(syscall.SIGKILL); err == nil {
 		t.Error("the agent was not killed")
@@ -70,7 +53,7 @@ func TestWebPage(t *testing.T) {
 	p.Until(quiet, "it is seen that the agent is gone", `document.getElementById("link").dataset.state === "gone"`)
 	n.startAgent()
 	n.awaitReady()
-	view("endpoints")
+	p.open("endpoints")
 	p.Until(quiet, "the page comes back by itself, its token good", webLive+" && "+webSays(e.Address))
 	for _, problem := range p.Problems() {
 		agentWasDown, agentWasStarting := strings.Contains(problem, "ERR_"), strings.Contains(problem, "status of 503")
@@ -78,4 +61,48 @@ func TestWebPage(t *testing.T) {
 			t.Errorf("the console says: %s", problem)
 		}
 	}
+}
+
+// noticesHungAgent stops the agent with SIGSTOP, which leaves its connections open.
+func (p webTab) noticesHungAgent() {
+	const bannerInView = `((r) => r.height > 0 && r.top >= 0 && r.bottom <= innerHeight + 1)(document.getElementById("banner").getBoundingClientRect())`
+	t := p.node.t
+	p.Resize(360, 400)
+	p.Eval(`scrollTo(0, 300)`, nil)
+	signal := func(s syscall.Signal) {
+		if err := p.node.agent.Process.Signal(s); err != nil {
+			t.Fatal(err)
+		}
+	}
+	signal(syscall.SIGSTOP)
+	defer signal(syscall.SIGCONT)
+	// The page's timers run in order, so a slow machine delays this one as much as the page's own.
+	p.Eval(`setTimeout(() => { window.link10s = document.getElementById("link").innerText; }, 10000)`, nil)
+	p.Until(quiet, "ten seconds have passed", `window.link10s`)
+	var link string
+	p.Eval(`window.link10s`, &link)
+	if link != "Out of date" {
+		t.Errorf("the page says %q after ten seconds, want Out of date", link)
+	}
+	for _, position := range []string{"300", "0", "document.body.scrollHeight"} {
+		p.Eval("scrollTo(0, "+position+")", nil)
+		p.Until(quiet, "the banner is in view at "+position, bannerInView+` && document.getElementById("banner").innerText.includes("out of date")`)
+	}
+	signal(syscall.SIGCONT)
+	p.Until(quiet, "the page recovers", webLive+` && document.getElementById("banner").hidden`)
+	p.Resize(1280, 800)
+}
+
+// followsStop keeps an endpoint's details open while its container stops.
+func (p webTab) followsStop(e endpoint) {
+	p.open("endpoints")
+	p.shows("tbody tr", e.Container+", attached")
+	p.Eval(fmt.Sprintf(`[...document.querySelectorAll("tbody .open")].find((b) => b.innerText.includes(%q) && b.ariaExpanded !== "true")?.click()`, e.Container), nil)
+	p.shows("tr.details", "PID, "+e.HostIfname)
+	if err := p.node.containerd.KillTask("default", e.Container); err != nil {
+		p.node.t.Fatal(err)
+	}
+	p.shows("tbody tr", e.Container+", bound")
+	p.shows("tr.details", "State, bound, "+e.Address)
+	p.Until(quiet, "the details have no interface", "!"+webSays(e.HostIfname))
 }

@@ -29,12 +29,12 @@ case "$what" in
     [/usr/lib/python3/dist-packages/dbus]=python3-dbus [/usr/lib/python3/dist-packages/gi]=python3-gi
     [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;&
   ci | all) needs+=([git]=git [nginx]=nginx [redis-server]=redis-server [/usr/lib/postgresql]=postgresql) ;;&
-  all) needs+=([crun]=crun [clang]=clang [llvm-strip]=llvm [/usr/include/bpf/bpf_helpers.h]=libbpf-dev [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
+  all) needs+=([crun]=crun [clang]=clang [llvm-strip]=llvm [/usr/include/bpf/bpf_helpers.h]=libbpf-dev [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev
     [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [socat]=socat [bird]=bird2 [vtysh]=frr [udevadm]=udev
     [ansible-playbook]=ansible-core [/usr/lib/python3/dist-packages/apt]=python3-apt [xz]=xz-utils
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
-  bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [haproxy]=haproxy [ssh]=openssh-client [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
+  bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [dnsperf]=dnsperf [ssh]=openssh-client [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
   fresh) needs=([git]=git [debootstrap]=debootstrap [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;
   docs) needs=([mkdocs]=mkdocs) ;;
   kernels) needs+=([qemu-system-x86_64]=qemu-system-x86 [qemu-system-aarch64]=qemu-system-arm [cpio]=cpio [depmod]=kmod [xz]=xz-utils) ;;
@@ -78,24 +78,6 @@ if [ "${#missing[@]}" -gt 0 ]; then
   done
 fi
 
-# Takes one program out of its package: installing the package would start a server.
-# usage: taken PROGRAM PACKAGE, into .cache/PROGRAM/PROGRAM
-taken() {
-  local program=$1 package=$2 to=.cache/$1/$1 at
-  [ ! -x "$to" ] || return 0
-  if command -v "$program" >/dev/null; then
-    mkdir -p "${to%/*}" && ln -sf "$(command -v "$program")" "$to"
-    return 0
-  fi
-  echo "deps: $program"
-  at=$(mktemp -d)
-  { (cd "$at" && { apt-get download "$package" || { apt-get update && apt-get download "$package"; }; }) &&
-    dpkg-deb --fsys-tarfile "$at"/"$package"_*.deb | tar -x -C "$at" "./usr/bin/$program"; } >"$at/log" 2>&1 ||
-    { tail -n 20 "$at/log" >&2; exit 1; }
-  install -D "$at/usr/bin/$program" "$to"
-  rm -rf "$at"
-}
-
 [[ $what = all || $what = test || $what = ci || $what = bench || $what = kernels ]] || exit 0
 # What root makes in another user's checkout belongs to that user.
 mkdir -p .cache
@@ -122,8 +104,6 @@ fi
 ./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
 ./internal/testx/unpack-docker-new.sh .cache/newdocker
 if [ "$what" = bench ]; then
-  # What leases are compared with.
-  taken etcd etcd-server
   # What the DNS server is compared with.
   ./internal/testx/build-coredns.sh .cache/coredns
   exit 0

@@ -28,7 +28,7 @@ func (s *stuckAgent) Status(ctx context.Context) (api.StatusReport, error) {
 	return s.fake.Status(ctx)
 }
 
-// TestPageOutOfDate checks that heartbeats alone do not make the page live. TestWebHungAgent stops a whole agent.
+// TestPageOutOfDate checks that heartbeats alone do not make the page live. TestWebPage in ./integration stops a whole agent.
 func TestPageOutOfDate(t *testing.T) {
 	t.Parallel()
 	agent := &stuckAgent{fake: cluster(3, 60)}

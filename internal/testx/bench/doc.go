@@ -110,7 +110,7 @@ func (r Report) tables(rows map[string]Row) string {
 	}
 	out.WriteString("\n## Main figures\n\n" + r.headline(rows))
 	out.WriteString("\n## Beside other programs\n\n" + peerRatioTable(rows))
-	out.WriteString("\n![Bar chart of Stellar beside Swarm, plain Docker, CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n")
+	out.WriteString("\n![Bar chart of Stellar beside Swarm, CNI's plugins and CoreDNS](images/performance.svg)\n")
 	for _, table := range page {
 		out.WriteString(r.section(table, rows))
 	}
@@ -139,14 +139,10 @@ func (r Report) section(t table, rows map[string]Row) string {
 // line returns the figure as a line of a Markdown table. suffix follows Stellar's value.
 func (f figure) line(rows map[string]Row, suffix string) string {
 	row, show := rows[f.source], median
-	switch {
-	case f.share:
+	if f.share {
 		show = share
-	case f.spread:
-		show = spread
 	}
-	label := strings.ReplaceAll(f.label, "{n}", thousands(row.N))
-	return fmt.Sprintf("| %s | %s%s | %s |\n", label, show(row), suffix, besideText(f.beside, rows, show))
+	return fmt.Sprintf("| %s | %s%s | %s |\n", f.label, show(row), suffix, besideText(f.beside, rows, show))
 }
 
 // peerRatioTable returns peerRatios as a Markdown table.
@@ -165,11 +161,7 @@ func ratioRange(names []string, rows map[string]Row) string {
 	for _, name := range names {
 		values = append(values, rows[name].P50)
 	}
-	return rangeText(fmt.Sprintf("%.2f×", slices.Min(values)), fmt.Sprintf("%.2f×", slices.Max(values)))
-}
-
-// rangeText joins the two ends of a range, or returns one of them if both have the same text.
-func rangeText(lowest, highest string) string {
+	lowest, highest := fmt.Sprintf("%.2f×", slices.Min(values)), fmt.Sprintf("%.2f×", slices.Max(values))
 	if lowest == highest {
 		return lowest
 	}
@@ -186,14 +178,6 @@ func besideText(baselines []baseline, rows map[string]Row, show func(Row) string
 }
 
 func median(r Row) string { return rounded(r.P50, r.Unit) }
-
-// spread writes the lowest and the highest sample, or the median of a row without samples.
-func spread(r Row) string {
-	if len(r.Samples) == 0 {
-		return median(r)
-	}
-	return rangeText(rounded(slices.Min(r.Samples), r.Unit), rounded(slices.Max(r.Samples), r.Unit))
-}
 
 // tail returns the row's p99 as a suffix of its median, or "" if it has too few samples for one.
 func tail(r Row) string {

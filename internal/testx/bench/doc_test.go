@@ -77,8 +77,7 @@ func TestRender(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct{ text, want string }{
-		{doc.Page, "| CNI ADD | 100 ms (p99: 2.50 ms) | bridge + host-local: 100 ms |"},
-		{doc.Benchmarks, "with 2,000 containers"},
+		{doc.Page, "| DNS queries, 10,000 names | 100 ms (p99: 2.50 ms) | CoreDNS: 100 ms |"},
 		{doc.Headline, "| the same, 16 at once | 100 ms | no network: 100 ms; CNI's bridge: 100 ms |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
 		{doc.Headline, "where the CPU is the limit | 99.95× | a host without Stellar |"},
@@ -86,7 +85,6 @@ func TestRender(t *testing.T) {
 		{doc.Headline, "50 at a time | 1,999 of 2,000 |"},
 		{doc.Page, "that Stellar manages | 99.95× | Swarm's overlay |"},
 		{doc.Benchmarks, "| managed network / Swarm | Docker 28 | 99.95× | 99.95× | 99.95× | 99.95× |"},
-		{doc.Page, "| the same with nerdctl | 99.95× | `nerdctl compose` |"},
 		{doc.Page, "[fast path](fast-path.md)"},
 		{doc.Chart, ">CoreDNS<"},
 	} {
@@ -122,9 +120,9 @@ func TestRenderMachines(t *testing.T) {
 func TestRenderRefuses(t *testing.T) {
 	t.Parallel()
 	missing, negative := complete(), complete()
-	missing.Sections = slices.DeleteFunc(missing.Sections, func(s Section) bool { return s.Name == "Join" || s.Name == "Names" })
+	missing.Sections = slices.DeleteFunc(missing.Sections, func(s Section) bool { return s.Name == "Idle" || s.Name == "Names" })
 	negative.Sections[0].Rows[0].P50 = -0.9
-	for want, r := range map[string]Report{"SECTION='(Join|Names)'": missing, "negative row": negative} {
+	for want, r := range map[string]Report{"SECTION='(Idle|Names)'": missing, "negative row": negative} {
 		if _, err := r.Documentation(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
@@ -166,16 +164,6 @@ func TestHeadlineShowsRange(t *testing.T) {
 	}
 	if got, want := r.headline(rows), "| 0.74× to 1.16× | a host without Stellar |"; !strings.Contains(got, want) {
 		t.Errorf("no %q in:\n%s", want, got)
-	}
-}
-
-func TestSpread(t *testing.T) {
-	t.Parallel()
-	if got, want := spread(Row{Unit: "ms", P50: 118, Samples: []float64{118, 150, 100}}), "100 ms to 150 ms"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	if got, want := spread(Row{Unit: "ms", P50: 450, Samples: []float64{449.8, 450.1}}), "450 ms"; got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

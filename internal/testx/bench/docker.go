@@ -48,14 +48,12 @@ var (
 	managedToBridge   = dockerComparison{"managed network within one machine / plain Docker", oneNode + ordinarySide + " / " + bridgeSide, allDockerHosts}
 	fastToBridge      = dockerComparison{"the same with the fast path", oneNode + fastSide + " / " + bridgeSide, bothDockers}
 	unrelatedToBridge = dockerComparison{"containers outside Stellar / plain Docker", oneNode + ": containers outside Stellar / " + bridgeSide, allDockerHosts}
-	tunnelToWireGuard = dockerComparison{"connected network through the tunnel / bare WireGuard",
-		twoNodes + ": a connected network through the tunnel / bare WireGuard", bothDockers}
-	publishedToPlain = dockerComparison{"published port of a container outside Stellar / plain Docker",
+	publishedToPlain  = dockerComparison{"published port of a container outside Stellar / plain Docker",
 		twoNodes + ": a published port outside Stellar / a published port without Stellar", allDockerHosts}
 	egressToPlain = dockerComparison{"egress of that container / plain Docker", twoNodes + ": egress outside Stellar / egress without Stellar", allDockerHosts}
 
 	dockerComparisons = []dockerComparison{
-		connectedToSwarm, tunnelToWireGuard, managedToSwarm, fastToSwarm, managedToBridge, fastToBridge, unrelatedToBridge, publishedToPlain, egressToPlain,
+		connectedToSwarm, managedToSwarm, fastToSwarm, managedToBridge, fastToBridge, unrelatedToBridge, publishedToPlain, egressToPlain,
 	}
 )
 
@@ -125,7 +123,5 @@ func dockerFigures(version, chart string) (figures []figure) {
 		figure{label: "`stellar compose up -d` of ten services", source: inDocker(version, "stellar compose up, ten services"),
 			beside: []baseline{{"plain Docker", inDocker(version, "docker compose up without Stellar, ten services")}}},
 		figure{label: "a plain `docker compose up -d` in a connected network", source: inDocker(version, "docker compose up in a connected network, ten services"),
-			beside: []baseline{{"plain Docker", inDocker(version, "docker compose up without Stellar, ten services")}}},
-		figure{label: "time to resolve a container of the same machine", source: inDocker(version, "a name that Docker answers"),
-			beside: []baseline{{"plain Docker", inDocker(version, "a name that Docker answers, without Stellar")}}})
+			beside: []baseline{{"plain Docker", inDocker(version, "docker compose up without Stellar, ten services")}}})
 }

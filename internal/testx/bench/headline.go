@@ -8,7 +8,6 @@ import (
 
 const (
 	visitorDownload  = "Visitor: a download, by "
-	visitorPage      = "Visitor: a small page during four downloads, by "
 	idleDockerMemory = "Idle: 50 Docker containers: VmRSS of agent and DNS server"
 	dockerDaemons    = ": dockerd and containerd, without the shims"
 )
@@ -20,24 +19,21 @@ type headlineRow struct {
 	against string   // names the baseline of the ratios
 }
 
-func byHandTunnels(measure string) []baseline {
-	return []baseline{{"bare WireGuard", measure + "bare WireGuard"}, {"`ssh -R`", measure + "ssh -R"}}
-}
-
 // headlineRows has rows for labelled containers on a LAN, and then rows for a homelab with Docker. A user can observe each
 // of its figures, so it has no times of function calls.
 var headlineRows = []headlineRow{
 	{figure: figure{label: "containers whose network is ready at their first instruction, started 50 at a time", source: readyInBursts, share: true,
 		beside: []baseline{{"without Stellar's pause at the start", readyInBursts + ", without the hold"}}}},
-	{figure: wholeCommand("`ctr run --rm … true` with the label", ctrOne, cniBridge)},
-	{figure: wholeCommand("the same, 16 at once", ctrBurst, cniBridge)},
-	{figure: wholeCommand("`nerdctl run --rm … true` with the label", nerdctlOne, cniBridge)},
-	{figure: wholeCommand("the same, 16 at once", nerdctlBurst, cniBridge)},
+	{figure: wholeCommand("`ctr run --rm … true` with the label", ctrOne)},
+	{figure: wholeCommand("the same, 16 at once", ctrBurst)},
+	{figure: wholeCommand("`nerdctl run --rm … true` with the label", nerdctlOne)},
+	{figure: wholeCommand("the same, 16 at once", nerdctlBurst)},
 	{figure: figure{label: "speed of traffic between labelled containers of two machines, where the CPU is the limit"},
-		ratios: againstPlugins(twoNodes, " and VXLAN"), against: "CNI over VXLAN"},
+		ratios: againstPlugins(twoNodes, andVXLAN), against: "CNI over VXLAN"},
 
 	{figure: figure{label: "a visitor's download through a forwarded port, on a home's line of 100 Mbit/s",
-		source: visitorDownload + "a forwarded port", beside: byHandTunnels(visitorDownload)}},
+		source: visitorDownload + "a forwarded port",
+		beside: []baseline{{"bare WireGuard", visitorDownload + "bare WireGuard"}, {"`ssh -R`", visitorDownload + "ssh -R"}}}},
 	{figure: figure{label: "speed of traffic outside Stellar's networks, where the CPU is the limit"},
 		ratios: slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()), against: "a host without Stellar"},
 	{figure: figure{label: "idle CPU with 50 Docker containers, of one core", source: idleDocker,

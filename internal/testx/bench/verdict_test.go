@@ -7,24 +7,25 @@ import (
 
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
-	ratio := func(mode string, v float64) Row {
-		return Row{What: "CNI / (own part + lease), mode " + mode, N: 100, Unit: "×", P50: v}
+	ratio := func(command string, v float64) Row {
+		return Row{What: command + ": the bridge's added time / the label's", N: 100, Unit: "×", P50: v}
 	}
+	others := []Row{ratio("ctr, one", 9), ratio("ctr, 16 at once", 9), ratio("nerdctl, 16 at once", 9)}
 	for _, tc := range []struct {
 		name          string
-		rows          []Row
+		row           Row
 		output, fails string
 	}{
-		{"goal met", []Row{ratio("bridge", 6), ratio("routed", 7)}, "6× ≥ 4×: met ≥ 5×: met", ""},
-		{"goal missed", []Row{ratio("bridge", 6), ratio("routed", 4)}, "4× ≥ 4×: met ≥ 5×: missed", ""},
-		{"goal barely missed", []Row{ratio("bridge", 6), ratio("routed", 4.998)}, "4.9980× ≥ 4×: met ≥ 5×: missed", ""},
-		{"floor missed", []Row{ratio("bridge", 3), ratio("routed", 6)}, "3× ≥ 4×: missed", "mode bridge is 3×; floor ≥ 4×: missed"},
-		{"row renamed", []Row{ratio("bridge", 6), ratio("l3", 6)}, "", "not measured: Attach: CNI / (own part + lease), mode routed"},
-		{"no samples", []Row{ratio("bridge", 0), ratio("routed", 6)}, "", "not measured: Attach: CNI / (own part + lease), mode bridge"},
+		{"goal met", ratio("nerdctl, one", 6), "6× ≥ 3×: met ≥ 4×: met", ""},
+		{"goal missed", ratio("nerdctl, one", 3), "3× ≥ 3×: met ≥ 4×: missed", ""},
+		{"goal barely missed", ratio("nerdctl, one", 3.998), "3.9980× ≥ 3×: met ≥ 4×: missed", ""},
+		{"floor missed", ratio("nerdctl, one", 2), "2× ≥ 3×: missed", "the label's is 2×; floor ≥ 3×: missed"},
+		{"row renamed", ratio("nerdctl, alone", 6), "", "not measured: Commands: nerdctl, one"},
+		{"no samples", ratio("nerdctl, one", 0), "", "not measured: Commands: nerdctl, one"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var out strings.Builder
-			err := Report{Sections: []Section{{Name: "Attach", Rows: append(tc.rows, ratio("routed"+fast, 6))}}}.Verdicts(&out)
+			err := Report{Sections: []Section{{Name: "Commands", Rows: append(others, tc.row)}}}.Verdicts(&out)
 			if (err != nil) != (tc.fails != "") || err != nil && !strings.Contains(err.Error(), tc.fails) {
 				t.Errorf("error %v, want %q", err, tc.fails)
 			}
@@ -47,7 +48,13 @@ func TestFloorsAreRatios(t *testing.T) {
 	if err != nil || len(results) != len(targets) {
 		t.Fatalf("%d results for %d targets: %v", len(results), len(targets), err)
 	}
+	rows := kept.rowsByName()
 	for _, r := range results {
+		for _, name := range r.sources {
+			if !r.meets(rows[name].P50, r.worst.P50) {
+				t.Errorf("%s is worse than %s, which counts as the worst", name, r.source)
+			}
+		}
 		noisy := r.worst.P50 * (100 - noise) / 100
 		if r.Less {
 			noisy = r.worst.P50 * (100 + noise) / 100

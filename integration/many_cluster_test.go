@@ -304,9 +304,9 @@ func (m *many) following() map[ipam.NodeID]int {
 	m.t.Helper()
 	all := map[ipam.NodeID]int{}
 	for _, c := range m.crowds {
-		var st CrowdStats
-		c.call("Crowd.Stats", None{}, &st, quiet)
-		for id, n := range st.Following {
+		var some map[ipam.NodeID]int
+		c.call("Crowd.Following", None{}, &some, quiet)
+		for id, n := range some {
 			all[id] += n
 		}
 	}
