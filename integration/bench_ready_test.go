@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
-
-	"stellar.io/stellar/internal/testx"
 )
 
 const (
@@ -48,14 +45,4 @@ func readyNode(b testing.TB, enabled bool) *node {
 	n.startAgent("--init", "--config", file)
 	n.awaitReady()
 	return n
-}
-
-// timed runs a labelled container to its end.
-func (n *node) timed(id string) time.Duration {
-	n.t.Helper()
-	start := time.Now()
-	if out, err := n.containerd.Output(testx.Run{ID: id, Labels: networked(), Args: []string{"/bin/true"}}); err != nil {
-		n.t.Errorf("%v: %s", err, out)
-	}
-	return time.Since(start)
 }

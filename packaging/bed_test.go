@@ -33,12 +33,6 @@ func boot(t testing.TB) *bed {
 	b.run("ip", "link", "add", "eth0", "type", "veth", "peer", "name", "wire")
 	b.run("ip", "link", "set", "wire", "up")
 	b.connect("192.0.2.1/24")
-	// A bed has no network to fetch nfpm from.
-	nfpm, err := run(".", nil, "./nfpm.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.env = append(b.env, "NFPM="+b.put(nfpm))
 	return b
 }
 

@@ -43,6 +43,11 @@ func (b *bed) follow(commands []string) (container, addr, ready string) {
 	b.t.Helper()
 	const checkout = "/var/lib/stellar-bed/checkout"
 	copyCheckout(b.t, b.path(checkout))
+	nfpm, err := run(".", nil, "./nfpm.sh") // A bed has no network to fetch it from.
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.env = append(b.env, "NFPM="+b.put(nfpm))
 	for _, command := range commands {
 		// An operator who is root already, where there is no sudo.
 		script := `type sudo >/dev/null 2>&1 || sudo() { "$@"; }; cd "$0"; ` + command

@@ -13,20 +13,17 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// underRestrictions are the tests of package integration that the agent must pass
-// under the unit's restrictions: networks by label, by hand and by CNI, the hold,
-// the FORWARD exception, repair, adoption, containerd's death, three nodes, followers, pings and throw-away
-// endpoints, what looks for faults, and the page.
+// underRestrictions are the tests of package integration that the agent must pass under the unit's restrictions:
+// networks by label, by hand and by CNI, the hold, repair, restarts of agent and containerd, followers, and diagnosis.
+// TestFeaturesUnderUnits runs the other features under the units themselves.
 var underRestrictions = []string{
-	"TestAttach", "TestHold", "TestByHand", "TestCNICalls", "TestCNITool", "TestForwardPolicyDrop", "TestRepair", "TestAgentKilled",
-	"TestRuncWrapperStrict", "TestCleanup", "TestFaultRestarts", "TestSharedNamespace", "TestThreeNodes", "TestConnectivity",
-	"TestTrace", "TestBugreportHasNoSecrets", "TestFollowers", "TestPing", "TestWebPage",
+	"TestAttach", "TestHold", "TestByHand", "TestCNICalls", "TestRuncWrapper", "TestRepair", "TestFaultRestarts", "TestCleanup",
+	"TestFollowers", "TestConnectivity", "TestTrace", "TestBugreportHasNoSecrets",
 }
 
 // capabilities are the numbers of those that the unit may name (capabilities(7)).
@@ -55,7 +52,6 @@ func TestSandbox(t *testing.T) {
 	}
 	bite(t, tool, restrictions)
 
-	start := time.Now()
 	out := under(t, tool, restrictions, "^("+strings.Join(underRestrictions, "|")+")$")
 	for _, name := range underRestrictions {
 		passed := regexp.MustCompile(`(?m)^--- PASS: ` + name + ` .*$`).FindString(out)
@@ -64,7 +60,6 @@ func TestSandbox(t *testing.T) {
 		}
 		t.Log(passed)
 	}
-	t.Logf("%d tests of whole nodes under the unit's restrictions in %s", len(underRestrictions), time.Since(start).Round(time.Second))
 }
 
 // under runs tests of whole nodes, their agents under the restrictions.
