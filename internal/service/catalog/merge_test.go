@@ -47,6 +47,8 @@ func TestMerge(t *testing.T) {
 	sick, stray, outside, sidecar := here, there, db, running("side", "10.1.1.2")
 	sick.Health, stray.Stray, outside.Networks = api.HealthUnhealthy, true, []string{"private"}
 	sidecar.Mode, sidecar.Networks = workload.SidecarOf(there.ID), nil
+	forger := db
+	forger.Labels = map[string]string{nodeLabel: "a"}
 	withoutDockerd := func(owner events.Key, attached bool) *report {
 		leases := map[netip.Addr]inventory.Lease{there.Addresses[ipam.DefaultNetwork]: {Owner: owner, Attached: attached}}
 		now := &inventory.Snapshot{DockerErr: errors.New("stopped"), Leases: leases}
@@ -63,6 +65,7 @@ func TestMerge(t *testing.T) {
 		{"and an unhealthy replica", reportOf(sick), reportOf(there), "b", "web@a web@b"},
 		{"a stray copy, and another network", nil, reportOf(stray, sidecar, outside), "", ""},
 		{"another node's address", reportOf(here), reportOf(here, sidecar, db), "", "db@b web@a"},
+		{"another node's name in a label", nil, reportOf(forger), "", "db@b"},
 		{"dockerd restarts beside its containers", reportOf(here), withoutDockerd(there.Key, true), "", "db@b web@a web@b"},
 		{"dockerd has stopped its containers", reportOf(here), withoutDockerd(there.Key, false), "", "db@b web@a"},
 		{"and another container has the address", nil, withoutDockerd(events.Key{ID: "new"}, true), "", "db@b"},
