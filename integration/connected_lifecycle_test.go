@@ -4,14 +4,10 @@ package integration
 
 import (
 	"fmt"
-	"net"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/wait"
 )
 
 // lastingProject is a compose file whose services answer with their service and machine. The first instruction of each
@@ -102,29 +98,6 @@ func (s lastingShop) stopDatabaseBesideStrayCopy() {
 	s.worksAcrossMachines()
 	s.atServer.compose("down", "db") // The finding suggests this command.
 	s.home.seesServices("shop", s.server, "web running")
-}
-
-// bootInSystemdOrder boots a machine as the package's unit does: dockerd starts once the agent has reported READY=1.
-func (b *node) bootInSystemdOrder() {
-	path := filepath.Join(b.dir, unique("notify"))
-	systemd, err := net.ListenPacket("unixgram", path)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	defer systemd.Close()
-	b.agentEnv = []string{"NOTIFY_SOCKET=" + path}
-	b.powerOnWithoutDocker()
-	b.agentEnv = nil // A later agent would exit, because the socket is closed by then.
-	if err := systemd.SetDeadline(time.Now().Add(wait.Timeout)); err != nil {
-		b.t.Fatal(err)
-	}
-	message := make([]byte, 1024)
-	for length := 0; string(message[:length]) != "READY=1"; {
-		if length, _, err = systemd.ReadFrom(message); err != nil {
-			b.t.Fatalf("wait for the agent's READY=1: %v", err)
-		}
-	}
-	b.daemon.start(b)
 }
 
 // recreateAtHome removes the containers and networks at home with Docker's commands, and creates them again.

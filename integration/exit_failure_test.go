@@ -1,15 +1,18 @@
-//go:build release
-
 package integration
 
 import (
+	"net"
+	"path/filepath"
 	"slices"
 	"syscall"
+	"time"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // withoutHomeAgent stops the home's agent with a signal, causes a failure that the agent therefore cannot repair, and
 // starts the agent again.
-func (b *exitBed) withoutHomeAgent(step string, signal syscall.Signal, fail func()) {
+func (b *exitCluster) withoutHomeAgent(step string, signal syscall.Signal, fail func()) {
 	b.t.Helper()
 	_ = b.home.stopAgent(signal) // The error only reports the signal.
 	fail()
@@ -19,11 +22,11 @@ func (b *exitBed) withoutHomeAgent(step string, signal syscall.Signal, fail func
 }
 
 // atHome returns a function that runs a script on the home machine.
-func (b *exitBed) atHome(script string) func() {
+func (b *exitCluster) atHome(script string) func() {
 	return func() { b.home.host.Run(b.t, "sh", "-ec", script) }
 }
 
-func (b *exitBed) breakTunnel() {
+func (b *exitCluster) breakTunnel() {
 	b.site.router.Run(b.t, "nft", "table ip cut { chain f { type filter hook forward priority 0; ip daddr "+exitAddress+" drop; }; }")
 	b.wantNoLeak("the router blocks the tunnel")
 	b.site.router.Run(b.t, "nft", "delete table ip cut")
@@ -40,7 +43,7 @@ func (b *exitBed) breakTunnel() {
 }
 
 // stopAgents stops the agents as an upgrade does, and as a crash does. The exit needs neither agent.
-func (b *exitBed) stopAgents() {
+func (b *exitCluster) stopAgents() {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		step := "both agents are " + signal.String()
 		b.withoutHomeAgent(step, signal, func() {
@@ -55,7 +58,7 @@ func (b *exitBed) stopAgents() {
 
 // deleteLocks deletes the routing rules, the routes and the nftables tables, one kind at a time. The last step also
 // deletes Docker's rules, so the machine must reboot next.
-func (b *exitBed) deleteLocks() {
+func (b *exitCluster) deleteLocks() {
 	const deleteTables = "nft list tables | sed -n '/stellar/s/^/delete /p' | nft -f -"
 	b.withoutHomeAgent("the tunnel is down and Stellar's tables are deleted", syscall.SIGTERM,
 		b.atHome("ip link set "+b.home.wgName+" down; "+deleteTables))
@@ -72,7 +75,7 @@ func (b *exitBed) deleteLocks() {
 }
 
 // rebootMachines reboots the home machine with the server, and then while the server, which is the leader, is off.
-func (b *exitBed) rebootMachines() {
+func (b *exitCluster) rebootMachines() {
 	b.rebootHome()
 	b.wantExit("the home machine has rebooted")
 	b.rebootHomeWithFailingAgent()
@@ -86,14 +89,14 @@ func (b *exitBed) rebootMachines() {
 	b.wantExit("the server has booted")
 }
 
-func (b *exitBed) rebootHome() {
+func (b *exitCluster) rebootHome() {
 	b.powerOffHome()
 	b.home.bootInSystemdOrder()
 }
 
 // rebootHomeWithFailingAgent reboots the home machine with a configuration that the agent cannot read. systemd starts
 // dockerd once the agent has failed.
-func (b *exitBed) rebootHomeWithFailingAgent() {
+func (b *exitCluster) rebootHomeWithFailingAgent() {
 	b.powerOffHome()
 	m := b.home
 	if err := m.containerd.Start(); err != nil {
@@ -113,7 +116,7 @@ func (b *exitBed) rebootHomeWithFailingAgent() {
 	b.wantExit("the agent has started with a correct configuration")
 }
 
-func (b *exitBed) powerOffHome() {
+func (b *exitCluster) powerOffHome() {
 	// The power failure kills containerd first, which then cannot end the labelled containers.
 	m := b.home
 	labelled := m.containers
@@ -125,4 +128,27 @@ func (b *exitBed) powerOffHome() {
 	m.containers = nil
 	b.home.powerOff()
 	m.containers = labelled
+}
+
+// bootInSystemdOrder boots a machine as the package's unit does: dockerd starts once the agent has reported READY=1.
+func (b *node) bootInSystemdOrder() {
+	path := filepath.Join(b.dir, unique("notify"))
+	systemd, err := net.ListenPacket("unixgram", path)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer systemd.Close()
+	b.agentEnv = []string{"NOTIFY_SOCKET=" + path}
+	b.powerOnWithoutDocker()
+	b.agentEnv = nil // A later agent would exit, because the socket is closed by then.
+	if err := systemd.SetDeadline(time.Now().Add(wait.Timeout)); err != nil {
+		b.t.Fatal(err)
+	}
+	message := make([]byte, 1024)
+	for length := 0; string(message[:length]) != "READY=1"; {
+		if length, _, err = systemd.ReadFrom(message); err != nil {
+			b.t.Fatalf("wait for the agent's READY=1: %v", err)
+		}
+	}
+	b.daemon.start(b)
 }

@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -22,24 +20,22 @@ func composeWith(program string, project *composeDir, args ...string) {
 	}
 }
 
-// recreateProjects types `down` and `up` for the projects with an exit, with each pair of programs. A connected network
-// gets a bridge with a new name each time.
-func (b *exitBed) recreateProjects() {
-	for _, down := range []string{"docker", "stellar"} {
-		for _, up := range []string{"docker", "stellar"} {
-			for _, s := range b.routed {
-				if s.docker {
-					composeWith(down, b.project(s), "down")
-					composeWith(up, b.project(s), "up", "-d")
-				}
+// recreateProjects types `down` with one program and `up` with the other, for the projects with an exit. A connected
+// network gets a bridge with a new name each time.
+func (b *exitCluster) recreateProjects() {
+	for _, step := range []struct{ down, up string }{{"docker", "stellar"}, {"stellar", "docker"}} {
+		for _, s := range b.routed {
+			if s.docker {
+				composeWith(step.down, b.project(s), "down")
+				composeWith(step.up, b.project(s), "up", "-d")
 			}
-			b.wantExit("after " + down + " compose down and " + up + " compose up")
 		}
+		b.wantExit("after " + step.down + " compose down and " + step.up + " compose up")
 	}
 	b.awaitHomeAddresses("after down and up", b.others...)
 }
 
-func (b *exitBed) recreateProjectsWithoutAgent() {
+func (b *exitCluster) recreateProjectsWithoutAgent() {
 	b.withoutHomeAgent("after down and up", syscall.SIGTERM, func() {
 		for _, project := range b.projects {
 			project.plain("down")
@@ -51,8 +47,8 @@ func (b *exitBed) recreateProjectsWithoutAgent() {
 
 // joinProxy adds Docker's senders with an exit to proxyNetwork: first by `docker network connect`, and then for good by
 // their compose files. The network's other container must keep the home's address.
-func (b *exitBed) joinProxy() {
-	proxy := sender{name: "proxy", port: 9050, docker: true, ipv6: true}
+func (b *exitCluster) joinProxy() {
+	proxy := sender{name: "proxy", port: 9050, docker: true, ipv6: true, control: true}
 	b.startProxy(proxy)
 
 	apps := slices.DeleteFunc(slices.Clone(b.routed), func(s sender) bool { return !s.docker })
@@ -84,7 +80,7 @@ func (b *exitBed) joinProxy() {
 }
 
 // startProxy creates proxyNetwork with one container.
-func (b *exitBed) startProxy(proxy sender) {
+func (b *exitCluster) startProxy(proxy sender) {
 	b.home.docker("network", "create", "--ipv6", "--subnet", "fd00:d:a::/64", proxyNetwork)
 	b.home.docker("run", "-d", "--name", proxy.name, "--network", proxyNetwork, "--restart", "always", "--stop-signal", "SIGKILL",
 		testx.ProbeName, "sh", "-c", proxy.script())

@@ -1,18 +1,17 @@
-//go:build release
-
 package integration
 
 import (
 	"errors"
 	"fmt"
 	"strconv"
+	"time"
 
 	"stellar.io/stellar/internal/testx"
 )
 
 // wantServerForwardsNothingElse checks the server's own filter. The home's rules keep such packets out of the tunnel,
 // so the test routes them into it by hand.
-func (b *exitBed) wantServerForwardsNothingElse() {
+func (b *exitCluster) wantServerForwardsNothingElse() {
 	const (
 		forbiddenPort, otherNetworkPort, allowedPort = 9080, 9082, 9084
 
@@ -46,6 +45,7 @@ func (b *exitBed) wantServerForwardsNothingElse() {
 		before := atServer.read()
 		defer send(port, address)()
 		b.server.eventually("the server gets packets for "+address+" from "+source, func() error {
+			time.Sleep(countInterval)
 			if counts := atServer.read().since(before); counts[packetKey{source, port}] < 50 {
 				return fmt.Errorf("the packets by source and port: %v", counts)
 			}
@@ -69,7 +69,7 @@ func (b *exitBed) wantServerForwardsNothingElse() {
 }
 
 // sourceInTunnel returns the source address with which the routed senders' packets reach the server.
-func (b *exitBed) sourceInTunnel(atServer packetCounter) (source string) {
+func (b *exitCluster) sourceInTunnel(atServer packetCounter) (source string) {
 	b.server.eventually("the server counts a sender's packets", func() error {
 		for a := range atServer.read().to(b.routed[0].port) {
 			source = a.source

@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -22,52 +20,49 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestExitNeverLeaks gives an exit to a connected network, a managed network and a labelled container. Their containers
-// send packets by IPv4 and IPv6 throughout, while they are recreated and join a proxy's network, and while the tunnel,
-// the server, the agent and its rules fail in turn. No packet may arrive from another address than the exit's.
+// TestExitNeverLeaks proves promise C10 of docs/reliability.md.
 func TestExitNeverLeaks(t *testing.T) {
 	t.Parallel()
-	for name, setup := range map[string]exitSetup{
-		"host":   {docker: debianDocker, rpFilter: 1, labelledNetwork: "default", otherNetwork: "bots"},
-		"userns": {docker: newDocker, userns: true, labelledNetwork: "bots", otherNetwork: "default"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := newExitBed(t, setup)
-			wantOtherPaths := b.addOtherPaths()
-			b.awaitHomeAddresses("before the command", b.routed...)
-			wantOtherPaths("before the command")
+	testExitNeverLeaks(t, exitSetup{docker: debianDocker, rpFilter: 1, labelledNetwork: "default", otherNetwork: "bots"})
+}
 
-			b.switchToExit()
-			wantOtherPaths("with the exit")
+// testExitNeverLeaks gives an exit to a connected network, a managed network and a labelled container. Their containers
+// send packets by IPv4 and IPv6 throughout, while they are recreated and join a proxy's network, and while the tunnel,
+// the server, the agent and its rules fail in turn. No packet may arrive from another address than the exit's.
+func testExitNeverLeaks(t *testing.T, setup exitSetup) {
+	b := newExitCluster(t, setup)
+	wantOtherPaths := b.addOtherPaths()
+	b.awaitHomeAddresses("before the command", b.routed...)
+	wantOtherPaths("before the command")
 
-			b.joinProxy()
-			b.recreateProjects()
-			wantOtherPaths("in the proxy's network")
+	b.switchToExit()
+	wantOtherPaths("with the exit")
 
-			b.breakTunnel()
-			b.stopAgents()
-			b.recreateProjectsWithoutAgent()
-			b.deleteLocks()
-			b.rebootMachines()
-			wantOtherPaths("after the failures")
-			b.home.awaitNoFindings()
-			b.server.awaitNoFindings()
-			b.wantServerForwardsNothingElse()
-			b.wantNoLeak("at the end")
+	b.joinProxy()
+	b.recreateProjects()
+	wantOtherPaths("in the proxy's network")
 
-			b.setExit("none")
-			b.awaitHomeAddresses("after --exit none", b.routed...)
-			wantOtherPaths("after --exit none")
-			b.wantRecipientSees(homePublic, b.routed...)
-			b.wantCleanupRemovesLocks()
-		})
-	}
+	b.breakTunnel()
+	b.stopAgents()
+	b.recreateProjectsWithoutAgent()
+	b.deleteLocks()
+	b.rebootMachines()
+	wantOtherPaths("after the failures")
+	b.home.awaitNoFindings()
+	b.server.awaitNoFindings()
+	b.wantServerForwardsNothingElse()
+	b.wantNoLeak("at the end")
+
+	b.setExit("none")
+	b.awaitHomeAddresses("after --exit none", b.routed...)
+	wantOtherPaths("after --exit none")
+	b.wantRecipientSees(homePublic, b.routed...)
+	b.wantCleanupRemovesLocks()
 }
 
 // wantCleanupRemovesLocks removes Stellar from the home machine while the exit is set. The connected network is Docker's
 // own, so its containers must reach the internet again.
-func (b *exitBed) wantCleanupRemovesLocks() {
+func (b *exitCluster) wantCleanupRemovesLocks() {
 	b.setExit(b.server.name)
 	b.checked = b.counter.read()
 	b.wantExit("the exit is set again")
@@ -88,7 +83,7 @@ func (b *exitBed) wantCleanupRemovesLocks() {
 
 // switchToExit sets the exit while connections are open. From the command's return on, each packet
 // that bypasses the exit is a leak.
-func (b *exitBed) switchToExit() {
+func (b *exitCluster) switchToExit() {
 	byIPv4, byIPv6 := b.openConnections()
 	if len(b.newLeaks()) == 0 {
 		b.t.Fatal("the packets from the home's addresses are not counted as leaks")
@@ -127,7 +122,7 @@ func (b *exitBed) switchToExit() {
 const echoPort = 9098
 
 // openConnections opens TCP connections from each routed sender to the recipient, and returns them by the sender's name.
-func (b *exitBed) openConnections() (byIPv4, byIPv6 map[string]net.Conn) {
+func (b *exitCluster) openConnections() (byIPv4, byIPv6 map[string]net.Conn) {
 	b.serveEcho()
 	byIPv4, byIPv6 = map[string]net.Conn{}, map[string]net.Conn{}
 	for _, s := range b.routed {
@@ -139,7 +134,7 @@ func (b *exitBed) openConnections() (byIPv4, byIPv6 map[string]net.Conn) {
 	return byIPv4, byIPv6
 }
 
-func (b *exitBed) openConnection(s sender, address string) (conn net.Conn) {
+func (b *exitCluster) openConnection(s sender, address string) (conn net.Conn) {
 	b.enter(s, func(ns *testx.NetNS) {
 		wait.Until(b.t, s.name+" connects to "+address, func() (err error) {
 			conn, err = visitor{host: ns}.dial("tcp", net.JoinHostPort(address, strconv.Itoa(echoPort)))
@@ -150,7 +145,7 @@ func (b *exitBed) openConnection(s sender, address string) (conn net.Conn) {
 	return conn
 }
 
-func (b *exitBed) serveEcho() {
+func (b *exitCluster) serveEcho() {
 	var listener net.Listener
 	err := b.recipient.Do(func() (err error) {
 		// The home's host would answer a keep-alive probe of an ended connection with a reset.
@@ -192,7 +187,7 @@ func echoOn(conn net.Conn) error {
 
 // wantRecipientSees waits until the senders get answers from the recipient, which must see the address. The request by
 // UDP and the answer by TCP exceed the tunnel's MTU.
-func (b *exitBed) wantRecipientSees(address string, senders ...sender) {
+func (b *exitCluster) wantRecipientSees(address string, senders ...sender) {
 	b.t.Helper()
 	for _, s := range senders {
 		b.enter(s, func(ns *testx.NetNS) { visitor{b.t, ns, address}.getsByBoth(recipientAddress+":7000", "recipient") })
@@ -208,7 +203,7 @@ func (c visitor) getsByBoth(to, responder string) {
 
 // addOtherPaths gives each routed sender a forwarded port, and a grant to a peer on the server. The returned
 // function checks all paths that an exit must not change.
-func (b *exitBed) addOtherPaths() (check func(step string)) {
+func (b *exitCluster) addOtherPaths() (check func(step string)) {
 	b.server.cli("network", "create", "peers")
 	b.server.respond("peer", "network", "peers")
 	peer := b.server.await("peer", "attached").Address
@@ -232,7 +227,7 @@ func (b *exitBed) addOtherPaths() (check func(step string)) {
 }
 
 // wantPublished checks a sender's published port from the LAN and from the internet.
-func (b *exitBed) wantPublished(s sender) {
+func (b *exitCluster) wantPublished(s sender) {
 	b.device.getsByBoth(fmt.Sprint(homeLAN, ":", s.published), s.name)
 	b.client.getsByBoth(fmt.Sprint(homePublic, ":", s.published), s.name)
 	if s.ipv6 {
@@ -241,7 +236,7 @@ func (b *exitBed) wantPublished(s sender) {
 }
 
 // wantLANAndPeer checks that a sender reaches the LAN's device and the peer on the server.
-func (b *exitBed) wantLANAndPeer(s sender, ns *testx.NetNS, peer string) {
+func (b *exitCluster) wantLANAndPeer(s sender, ns *testx.NetNS, peer string) {
 	visitor{b.t, ns, homeLAN}.getsByBoth(b.device.address+":7000", "device")
 	addresses := []string{peer}
 	if s.ipv6 {

@@ -192,18 +192,3 @@ func (h *fullHomelab) addExitForOneApp() {
 	h.home.types("cd ~/torrent && docker compose up -d", "stellar docker connect torrent_default")
 	h.server.types("stellar network set torrent-default --exit server")
 }
-
-// addExternalNetwork adds a network to a project's service of the same name.
-func (u *terminal) addExternalNetwork(project, network string) {
-	u.addToProject(project, fmt.Sprintf("{services: {%s: {networks: {%s: {}}}}, networks: {%[2]s: {external: true}}}", project, network))
-}
-
-// quotedParts returns the parts of a text that stand between backticks.
-func quotedParts(text string) (parts []string) {
-	for i, part := range strings.Split(text, "`") {
-		if i%2 == 1 {
-			parts = append(parts, part)
-		}
-	}
-	return parts
-}

@@ -124,9 +124,6 @@ fi
 # OpenRC is only unpacked, because installing it would replace this machine's service manager.
 ./internal/testx/unpack-debian.sh .cache/openrc bookworm openrc libeinfo1 librc1
 
-# Postfix runs in a container, with the libraries that a machine may lack.
-./internal/testx/unpack-debian.sh .cache/postfix bookworm postfix libdb5.3 libicu72 libnsl2 libsasl2-2 libssl3 libtirpc3
-
 # The guide for clustered programs runs etcd. Debian 12's version 3.4 fails at discovery without SRV records for TLS.
 ./internal/testx/unpack-debian.sh .cache/etcd3 trixie etcd-server etcd-client
 

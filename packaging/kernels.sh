@@ -240,7 +240,7 @@ exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestForwardedPort(OpensNot
 # An exit through the kernel's WireGuard, with Docker at home.
 job[exit]='modprobe br_netfilter
 cd integration
-exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestExitNeverLeaks$/^host$" -test.timeout 88m'
+exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestExitNeverLeaks$" -test.timeout 88m'
 # These tests unload each module that Stellar needs. The boot parameter below permits that.
 job[modules]='cd integration
 exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestModules" -test.timeout 20m'

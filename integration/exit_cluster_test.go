@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -18,7 +16,7 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// The addresses of an exitBed.
+// The addresses of an exitCluster.
 const (
 	exitAddress      = "192.0.2.1"
 	homePublic       = "192.0.2.10"
@@ -28,8 +26,14 @@ const (
 	recipientIPv6    = "2001:db8:77::1"
 )
 
-// sendInterval is the time between the datagrams of a lasting flow.
-const sendInterval = wait.Slowdown * 10 * time.Millisecond
+const (
+	// sendInterval is the time between the datagrams of a lasting flow. A leak that lasts longer is seen.
+	sendInterval = wait.Slowdown * 10 * time.Millisecond
+	// controlInterval replaces sendInterval for the senders without an exit, whose packets only have to arrive.
+	controlInterval = 10 * sendInterval
+	// countInterval is the pause between two readings of the recipient's counters, each of which starts a process.
+	countInterval = 100 * time.Millisecond
+)
 
 // sender is a container at home that sends packets to the recipient from its first instruction on, and answers at port 7000.
 type sender struct {
@@ -39,11 +43,16 @@ type sender struct {
 	published int    // This port of the home machine leads to port 7000.
 	docker    bool
 	ipv6      bool
+	control   bool // The sender never gets an exit.
 	inProxy   bool // The compose file also has the external network proxyNetwork.
 }
 
 func (s sender) script() string {
-	return fmt.Sprintf("probe send %s %d %s %s & exec probe respond %s 7000", sendInterval, s.port, recipientAddress, recipientIPv6, s.name)
+	interval := sendInterval
+	if s.control {
+		interval = controlInterval
+	}
+	return fmt.Sprintf("probe send %s %d %s %s & exec probe respond %s 7000", interval, s.port, recipientAddress, recipientIPv6, s.name)
 }
 
 // composeFile returns a project that has the sender as its only service.
@@ -69,9 +78,9 @@ func (s sender) composeFile() string {
 	return file + "networks: {" + strings.Join(networks, ", ") + "}\n"
 }
 
-// exitBed is a public server and a home machine with Docker behind a NAT. The home has IPv6 too. A recipient on the
+// exitCluster is a public server and a home machine with Docker behind a NAT. The home has IPv6 too. A recipient on the
 // internet counts the senders' packets by their source address.
-type exitBed struct {
+type exitCluster struct {
 	t      *testing.T
 	in     *lab
 	site   *lanSite
@@ -98,9 +107,9 @@ type exitSetup struct {
 	otherNetwork    string // The labelled container of this network does not.
 }
 
-func newExitBed(t *testing.T, setup exitSetup) *exitBed {
+func newExitCluster(t *testing.T, setup exitSetup) *exitCluster {
 	in := newLab(t)
-	b := &exitBed{t: t, in: in, site: in.newSite(10), projects: map[string]*composeDir{}}
+	b := &exitCluster{t: t, in: in, site: in.newSite(10), projects: map[string]*composeDir{}}
 	b.server = in.newNode(nodeOptions{}).atPublic(1)
 	// Docker 26 needs both settings to masquerade IPv6.
 	withIPv6 := func(d *dockerd) { d.configure(`{"experimental": true, "ip6tables": true}`) }
@@ -118,8 +127,8 @@ func newExitBed(t *testing.T, setup exitSetup) *exitBed {
 	connected := sender{name: "connected", network: "connected-default", port: 9000, published: 8000, docker: true, ipv6: true}
 	managed := sender{name: "managed", network: "managed-default", port: 9010, published: 8001, docker: true}
 	labelled := sender{name: "labelled", network: setup.labelledNetwork, port: 9020, published: 8002, ipv6: true}
-	plain := sender{name: "plain", port: 9030, published: 8003, docker: true, ipv6: true}
-	other := sender{name: "other", network: setup.otherNetwork, port: 9040, published: 8004, ipv6: true}
+	plain := sender{name: "plain", port: 9030, published: 8003, docker: true, ipv6: true, control: true}
+	other := sender{name: "other", network: setup.otherNetwork, port: 9040, published: 8004, ipv6: true, control: true}
 	b.routed, b.others = []sender{connected, managed, labelled}, []sender{plain, other}
 
 	b.project(connected).plain("up", "-d")
@@ -132,7 +141,7 @@ func newExitBed(t *testing.T, setup exitSetup) *exitBed {
 }
 
 // placeAtHome connects a machine to the site, by IPv4 and IPv6.
-func (b *exitBed) placeAtHome(m *node) *node {
+func (b *exitCluster) placeAtHome(m *node) *node {
 	b.in.connectIPv6(b.site.router, "wan", b.site.port, "2001:db8:10::1", "2001:db8:10::/48")
 	b.site.router.Run(b.t, "sh", "-ec", "sysctl -qw net.ipv6.conf.all.forwarding=1; ip address add 2001:db8:10:1::1/64 dev lan nodad")
 	wireIPv4 := m.atSite(b.site, 12).wire
@@ -148,7 +157,7 @@ func (b *exitBed) placeAtHome(m *node) *node {
 }
 
 // addBystanders adds the machines without Stellar.
-func (b *exitBed) addBystanders() {
+func (b *exitCluster) addBystanders() {
 	b.recipient = b.dualStackHost(77)
 	b.counter = newPacketCounter(b.t, b.recipient, onArrival)
 	// The recipient answers the lasting flows, so that conntrack treats them as established. An answer to a SYN could
@@ -165,13 +174,13 @@ func (b *exitBed) addBystanders() {
 }
 
 // dualStackHost connects a machine with the addresses 192.0.2.HOST and 2001:db8:HOST::1.
-func (b *exitBed) dualStackHost(host int) *testx.NetNS {
+func (b *exitCluster) dualStackHost(host int) *testx.NetNS {
 	ns, address := testx.NewNetNS(b.t), fmt.Sprintf("2001:db8:%d::1", host)
 	b.in.connectIPv6(ns, "eth0", b.in.connect(ns, "eth0", host), address, address+"/128")
 	return ns
 }
 
-func (b *exitBed) project(s sender) *composeDir {
+func (b *exitCluster) project(s sender) *composeDir {
 	if b.projects[s.name] == nil {
 		b.projects[s.name] = b.home.project(s.name, s.composeFile())
 	}
@@ -179,14 +188,14 @@ func (b *exitBed) project(s sender) *composeDir {
 }
 
 // runLabelled starts a container of containerd, which has only Stellar's interface.
-func (b *exitBed) runLabelled(s sender) {
+func (b *exitCluster) runLabelled(s sender) {
 	labels := networked("network", s.network, "publish", fmt.Sprintf("%[1]d:7000,%[1]d:7000/udp", s.published))
 	b.home.runContainer(testx.Run{ID: s.name, Image: testx.ProbeName, Labels: labels, Args: []string{"sh", "-c", s.script()}})
 	b.home.containers = append(b.home.containers, s.name)
 	b.home.await(s.name, "attached")
 }
 
-func (b *exitBed) pidOf(s sender) int {
+func (b *exitCluster) pidOf(s sender) int {
 	b.t.Helper()
 	if !s.docker {
 		return b.home.pidOf(s.name)
@@ -203,17 +212,11 @@ func (b *exitBed) pidOf(s sender) int {
 }
 
 // enter calls use with the network namespace of a sender.
-func (b *exitBed) enter(s sender, use func(*testx.NetNS)) {
+func (b *exitCluster) enter(s sender, use func(*testx.NetNS)) {
 	b.t.Helper()
-	inNetNSOf(b.t, b.pidOf(s), use)
-}
-
-// inNetNSOf calls use with the network namespace of a process.
-func inNetNSOf(t *testing.T, pid int, use func(*testx.NetNS)) {
-	t.Helper()
-	file, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
+	file, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", b.pidOf(s)))
 	if err != nil {
-		t.Fatal(err)
+		b.t.Fatal(err)
 	}
 	defer file.Close()
 	use(&testx.NetNS{Path: file.Name(), FD: int(file.Fd())})
@@ -221,7 +224,7 @@ func inNetNSOf(t *testing.T, pid int, use func(*testx.NetNS)) {
 
 // setExit types the command on the server for each routed network. It repeats the command while a slow node has not
 // confirmed the setting.
-func (b *exitBed) setExit(node string) {
+func (b *exitCluster) setExit(node string) {
 	b.t.Helper()
 	for _, s := range b.routed {
 		b.server.eventually("--exit "+node+" is in force for "+s.network, func() error {
@@ -235,15 +238,15 @@ func (b *exitBed) setExit(node string) {
 }
 
 // typeExit types the command on the server, and returns its output and its warnings.
-func (b *exitBed) typeExit(network, node string) (string, error) {
+func (b *exitCluster) typeExit(network, node string) (string, error) {
 	return b.server.host.Output("env", b.server.addressEnv(), binary, "network", "set", network, "--exit", node)
 }
 
-// awaitSending waits until each sender has sent more datagrams, for about a second. So a count of zero at the
+// awaitSending waits until each sender has sent more datagrams, for about half a second. So a count of zero at the
 // recipient does not come from a stalled or dead sender.
-func (b *exitBed) awaitSending(senders []sender) {
+func (b *exitCluster) awaitSending(senders []sender) {
 	b.t.Helper()
-	const datagrams = float64(time.Second / sendInterval)
+	const datagrams = float64(time.Second / 2 / sendInterval)
 	goals := map[int]float64{}
 	for _, s := range senders {
 		pid := b.pidOf(s)
@@ -261,7 +264,7 @@ func (b *exitBed) awaitSending(senders []sender) {
 
 // datagramsSent returns the number of IPv4 datagrams that the network namespace of a process has tried to send. It
 // includes those that the lock inside the container drops.
-func (b *exitBed) datagramsSent(pid int) float64 {
+func (b *exitCluster) datagramsSent(pid int) float64 {
 	b.t.Helper()
 	process, err := procfs.NewProc(pid)
 	if err != nil {
@@ -276,10 +279,11 @@ func (b *exitBed) datagramsSent(pid int) float64 {
 
 // awaitArrivals waits until the recipient has counted new packets of each sender's lasting flow and of its new flows.
 // The agent may need its periodic repair for that.
-func (b *exitBed) awaitArrivals(step, source string, senders ...sender) {
+func (b *exitCluster) awaitArrivals(step, source string, senders ...sender) {
 	b.t.Helper()
 	before := b.counter.read()
 	b.home.eventuallyAfter(time.Minute, step+": packets arrive from "+source, func() error {
+		time.Sleep(countInterval)
 		counts := b.counter.read().since(before)
 		for _, s := range senders {
 			if counts[packetKey{source, s.port}] == 0 || counts[packetKey{source, s.port + 1}] == 0 {
@@ -291,7 +295,7 @@ func (b *exitBed) awaitArrivals(step, source string, senders ...sender) {
 }
 
 // awaitHomeAddresses waits until the senders' packets arrive from the home, by each family that they have.
-func (b *exitBed) awaitHomeAddresses(step string, senders ...sender) {
+func (b *exitCluster) awaitHomeAddresses(step string, senders ...sender) {
 	b.t.Helper()
 	b.awaitArrivals(step, homePublic, senders...)
 	for _, s := range senders {
@@ -303,7 +307,7 @@ func (b *exitBed) awaitHomeAddresses(step string, senders ...sender) {
 
 // newLeaks describes the packets of the routed senders that have arrived from any address but the exit's since the
 // previous call.
-func (b *exitBed) newLeaks() (leaks []string) {
+func (b *exitCluster) newLeaks() (leaks []string) {
 	b.t.Helper()
 	counts := b.counter.read()
 	added := counts.since(b.checked)
@@ -321,13 +325,13 @@ func (b *exitBed) newLeaks() (leaks []string) {
 }
 
 // wantNoLeak lets the senders send, and fails if a packet has bypassed the exit since the previous check.
-func (b *exitBed) wantNoLeak(step string) {
+func (b *exitCluster) wantNoLeak(step string) {
 	b.t.Helper()
 	b.awaitSending(b.routed)
 	b.wantNoNewLeaks(step)
 }
 
-func (b *exitBed) wantNoNewLeaks(step string) {
+func (b *exitCluster) wantNoNewLeaks(step string) {
 	b.t.Helper()
 	if leaks := b.newLeaks(); len(leaks) > 0 {
 		b.t.Errorf("%s: packets have bypassed the exit:\n%s", step, strings.Join(leaks, "\n"))
@@ -335,7 +339,7 @@ func (b *exitBed) wantNoNewLeaks(step string) {
 }
 
 // wantExit waits until the exit carries each routed sender's flows, and fails if a packet has bypassed it.
-func (b *exitBed) wantExit(step string) {
+func (b *exitCluster) wantExit(step string) {
 	b.t.Helper()
 	b.awaitArrivals(step, exitAddress, b.routed...)
 	b.wantNoLeak(step)

@@ -4,17 +4,62 @@ package integration
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
 )
+
+// TestExitInUserNamespace is TestExitNeverLeaks for the newer Docker, on a machine that runs in a user namespace.
+func TestExitInUserNamespace(t *testing.T) {
+	t.Parallel()
+	testExitNeverLeaks(t, exitSetup{docker: newDocker, userns: true, labelledNetwork: "bots", otherNetwork: "default"})
+}
+
+// TestExitSurvivesReplacement replaces the home machine, and starts its projects there with Docker alone. One project had a
+// connected network, and one a managed network. No packet may arrive from the home's address.
+func TestExitSurvivesReplacement(t *testing.T) {
+	t.Parallel()
+	b := newExitCluster(t, exitSetup{docker: debianDocker, labelledNetwork: "default", otherNetwork: "bots"})
+	b.routed = slices.DeleteFunc(b.routed, func(s sender) bool { return !s.docker })
+	managed := b.routed[1]
+	b.setExit(b.server.name)
+	b.checked = b.counter.read()
+	b.wantExit("before the replacement")
+
+	b.replaceHome()
+	for _, s := range b.routed {
+		b.project(s).plain("up", "-d")
+	}
+	b.wantExit("after docker compose up")
+	dockerConsole{node: b.home}.wantInterfaces(managed.name, 2)
+	b.home.awaitNoFindings()
+
+	b.project(managed).plain("down")
+	b.project(managed).compose("up", "-d")
+	b.wantExit("after stellar compose up")
+	dockerConsole{node: b.home}.wantInterfaces(managed.name, 1)
+	b.home.awaitNoFindings()
+}
+
+// replaceHome lets a new machine take the place of the home machine.
+func (b *exitCluster) replaceHome() {
+	name := b.home.name
+	b.powerOffHome()
+	b.home.containers = nil
+	options := nodeOptions{docker: debianDocker, images: []testx.Image{testx.MustProbe(b.t)}}
+	b.home = b.in.newNode(options).atSite(b.site, 13)
+	clear(b.projects)
+	b.home.startAgent()
+	b.home.cli("cluster", "join", exitAddress, "--token-file", writeConfig(b.t, b.server.token("--replace", name)), "--replace", name)
+}
 
 // TestExitWithNerdctl starts senders whose default routes are in networks without the exit: in another network of their
 // compose project, and in nerdctl's own bridge. No packet may arrive from the home's address.
 func TestExitWithNerdctl(t *testing.T) {
 	t.Parallel()
 	in := newLab(t)
-	b := &exitBed{t: t, in: in, site: in.newSite(10), server: in.newNode(nodeOptions{}).atPublic(1)}
+	b := &exitCluster{t: t, in: in, site: in.newSite(10), server: in.newNode(nodeOptions{}).atPublic(1)}
 	b.recipient = b.dualStackHost(77)
 	b.counter = newPacketCounter(t, b.recipient, onArrival)
 	home := in.newNode(nodeOptions{nerdctl: true, images: []testx.Image{testx.MustProbe(t)}}).atSite(b.site, 12)
@@ -24,7 +69,7 @@ func TestExitWithNerdctl(t *testing.T) {
 	home.startAgent()
 	home.joinAt(b.server, exitAddress)
 
-	app, bridged, control := sender{name: "app", port: 9000}, sender{name: "bridged", port: 9010}, sender{name: "control", port: 9020}
+	app, bridged, control := sender{name: "app", port: 9000}, sender{name: "bridged", port: 9010}, sender{name: "control", port: 9020, control: true}
 	b.routed = []sender{app, bridged}
 	wantSource := func(step, source string, s sender) {
 		t.Helper()
