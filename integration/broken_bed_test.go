@@ -20,8 +20,8 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// brokenBed is what testdata/broken/README.md describes.
-type brokenBed struct {
+// brokenCluster is what testdata/broken/README.md describes.
+type brokenCluster struct {
 	t      *testing.T
 	lan    *testx.LAN
 	nodes  map[string]*node
@@ -45,10 +45,14 @@ type brokenBed struct {
 	docker   map[string]*node  // by node
 	workDirs map[string]string // by node
 	home     *lanSite
+	// redialled says that the home has another public address than at first.
+	redialled bool
+	// pristine has the objects of Docker and Stellar on each machine before the first set-up.
+	pristine map[string]string
 }
 
-func emptyBrokenBed(t *testing.T, lan *testx.LAN) *brokenBed {
-	return &brokenBed{
+func emptyBrokenCluster(t *testing.T, lan *testx.LAN) *brokenCluster {
+	return &brokenCluster{
 		t: t, lan: lan, nodes: map[string]*node{}, eps: map[string]endpoint{}, builds: map[string]string{}, hostMACs: map[string]string{},
 		pids: map[string]int{}, deadContainerd: map[string]bool{}, workDirs: map[string]string{}, firewalls: map[string]*firewalls{},
 	}
@@ -57,10 +61,56 @@ func emptyBrokenBed(t *testing.T, lan *testx.LAN) *brokenBed {
 // brokenDisk is the size of the file systems of the data directories.
 const brokenDisk = "192m"
 
-// newBrokenBed starts the nodes. If prepare is not nil, it gets node c before its agent starts.
-func newBrokenBed(t *testing.T, mode string, ipv6 bool, prepare func(c *node)) *brokenBed {
+// newBrokenCluster starts the kind of cluster that a set-up needs, and waits until it is healthy.
+func newBrokenCluster(t *testing.T, s broken.Setup) (b *brokenCluster) {
 	t.Helper()
-	b := emptyBrokenBed(t, testx.NewLAN(t, 3))
+	switch s.Bed {
+	case broken.DockerBed:
+		b = newBrokenDockerPair(t, s.NewDocker)
+	case broken.SingleBed:
+		b = newBrokenNode(t, s.Containers)
+	default:
+		b = newBrokenLAN(t, s.Mode, s.IPv6)
+	}
+	b.healthy(t)
+	if s.Bed == "" {
+		b.allNodes(t)
+	}
+	return b
+}
+
+// lendTo makes the cluster and its nodes report to a set-up's subtest, until that ends.
+func (b *brokenCluster) lendTo(t *testing.T) {
+	reportTo := func(t *testing.T) {
+		b.t = t
+		for _, n := range b.nodes {
+			n.t = t
+		}
+	}
+	owner := b.t
+	reportTo(t)
+	t.Cleanup(func() { reportTo(owner) })
+}
+
+// prepare adds what a set-up needs, and leaves the cluster healthy.
+func (b *brokenCluster) prepare(t *testing.T, s broken.Setup) {
+	t.Helper()
+	if s.Bed == broken.DockerBed {
+		b.prepareDocker(t, s)
+	}
+	if strings.Contains(s.Break, "$CLOCK") { // That needs another build of the agent, which the node then keeps.
+		n := b.nodes[s.On]
+		n.clock(buildShifted(t))
+		b.builds[n.name] = n.build
+		b.restart(t, n.name, "stellar")
+		b.healthy(t)
+	}
+}
+
+// newBrokenLAN starts three nodes on a LAN.
+func newBrokenLAN(t *testing.T, mode string, ipv6 bool) *brokenCluster {
+	t.Helper()
+	b := emptyBrokenCluster(t, testx.NewLAN(t, 3))
 	b.mode, b.ipv6, b.closed = mode, ipv6, lanClosed
 	b.lan.Outside.Run(t, "ip", "address", "add", outsideIPv4+"/32", "dev", "lo")
 	create := newNode
@@ -69,11 +119,7 @@ func newBrokenBed(t *testing.T, mode string, ipv6 bool, prepare func(c *node)) *
 		connectLANIPv6(t, b.lan)
 	}
 	for i := range 3 {
-		n := b.add(create(t, b.lan, i, nodeOptions{mode: mode}))
-		if n.name == "c" && prepare != nil {
-			prepare(n)
-		}
-		b.builds[n.name] = n.build
+		b.add(create(t, b.lan, i, nodeOptions{mode: mode}))
 	}
 	a := b.nodes["a"]
 	a.startAgent("--init")
@@ -104,7 +150,7 @@ func newBrokenBed(t *testing.T, mode string, ipv6 bool, prepare func(c *node)) *
 }
 
 // start starts a container on the node with which its name begins. It serves the ports 80 and 81.
-func (b *brokenBed) start(id string, labels ...string) {
+func (b *brokenCluster) start(id string, labels ...string) {
 	b.t.Helper()
 	n := b.nodes[id[:1]]
 	b.eps[id], b.pids[id] = n.start(id, labels...), n.pidOf(id)
@@ -113,7 +159,7 @@ func (b *brokenBed) start(id string, labels ...string) {
 }
 
 // addBystanders adds the hosts' own services, the web server on the internet, and the stranger.
-func (b *brokenBed) addBystanders() {
+func (b *brokenCluster) addBystanders() {
 	b.t.Helper()
 	for name := range b.nodes {
 		b.listen(name, hostPorts...)
@@ -135,10 +181,10 @@ func (b *brokenBed) addBystanders() {
 	}
 }
 
-// newSingleBed is one node with containers a1, a2 and more.
-func newSingleBed(t *testing.T, more int) *brokenBed {
+// newBrokenNode is one node with containers a1, a2 and more.
+func newBrokenNode(t *testing.T, more int) *brokenCluster {
 	t.Helper()
-	b := emptyBrokenBed(t, testx.NewLAN(t, 1))
+	b := emptyBrokenCluster(t, testx.NewLAN(t, 1))
 	n := b.add(newNode(t, b.lan, 0, nodeOptions{}))
 	n.startAgent()
 	if more > 0 {
@@ -155,7 +201,7 @@ func newSingleBed(t *testing.T, more int) *brokenBed {
 
 // add gives a node that has no agent yet a small file system for its data, and a
 // directory in which network managers are looked for.
-func (b *brokenBed) add(n *node) *node {
+func (b *brokenCluster) add(n *node) *node {
 	b.t.Helper()
 	data := filepath.Join(n.dir, "data")
 	for _, dir := range []string{data, n.root()} {
@@ -182,7 +228,7 @@ func (b *brokenBed) add(n *node) *node {
 func (n *node) root() string { return filepath.Join(n.dir, "root") }
 
 // wreck sets a broken set-up up.
-func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
+func (b *brokenCluster) wreck(t *testing.T, s broken.Setup) {
 	t.Helper()
 	for _, name := range slices.Concat(s.Stop, s.Restart) {
 		_ = b.nodes[name].stopAgent(syscall.SIGKILL)
@@ -210,31 +256,26 @@ func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
 	if s.Firewall != "" {
 		b.installFirewalls(b.nodes[s.On], s.Firewall)
 	}
-	if err := b.sh(s.On, s.Break); err != nil {
-		t.Fatal(err)
-	}
+	b.mustRun(t, s.On, s.Break)
 	for _, name := range s.Restart {
 		b.nodes[name].launch()
 	}
 	if s.Redial != 0 {
-		b.home.setPublic(s.Redial)
+		b.redial(s.Redial)
 	}
 }
 
 // renewFault breaks the bed again if the agent may have repaired the set-up's fault in the meantime.
-func (b *brokenBed) renewFault(t *testing.T, s broken.Setup) {
+func (b *brokenCluster) renewFault(t *testing.T, s broken.Setup) {
 	t.Helper()
-	if !s.Heals {
-		return
-	}
-	if err := b.sh(s.On, s.Break); err != nil {
-		t.Fatal(err)
+	if s.Heals {
+		b.mustRun(t, s.On, s.Break)
 	}
 }
 
 // awaitLeaderWithout waits until the other nodes have a leader among themselves, if they are a
 // quorum. `stellar wait leader` would accept a dead leader until the heartbeat timeout.
-func (b *brokenBed) awaitLeaderWithout(t *testing.T, away []string) {
+func (b *brokenCluster) awaitLeaderWithout(t *testing.T, away []string) {
 	t.Helper()
 	var running []*node
 	for name, n := range b.nodes {
@@ -251,20 +292,20 @@ func (b *brokenBed) awaitLeaderWithout(t *testing.T, away []string) {
 }
 
 // mend undoes a set-up and waits until no node finds anything any more. undo is the set-up's Undo or Reset.
-func (b *brokenBed) mend(t *testing.T, s broken.Setup, undo string) {
+func (b *brokenCluster) mend(t *testing.T, s broken.Setup, undo string) {
 	t.Helper()
-	if s.Bed == broken.DockerBed { // The bed is not used again.
-		return
-	}
 	clear(b.firewalls)
 	b.changes = nil
+	if s.Bed == broken.DockerBed {
+		b.mustRun(t, s.On, undo)
+		b.resetDocker(t)
+		return
+	}
 	if b.stopFirewalld != nil {
 		b.stopFirewalld()
 		b.stopFirewalld = nil
 	}
-	if err := b.sh(s.On, undo); err != nil {
-		t.Error(err)
-	}
+	b.mustRun(t, s.On, undo)
 	for _, name := range s.Pause {
 		_ = b.nodes[name].agent.Process.Signal(syscall.SIGCONT)
 	}
@@ -302,7 +343,7 @@ func (b *brokenBed) mend(t *testing.T, s broken.Setup, undo string) {
 
 // awaitNoForwardRules waits until the agents have deleted the exceptions that they added to a
 // set-up's firewall. Those would let packets through the next set-up's.
-func (b *brokenBed) awaitNoForwardRules(t *testing.T) {
+func (b *brokenCluster) awaitNoForwardRules(t *testing.T) {
 	t.Helper()
 	for _, n := range b.nodes {
 		wait.Until(t, n.name+" deletes the chain STELLAR", func() error {
@@ -315,7 +356,7 @@ func (b *brokenBed) awaitNoForwardRules(t *testing.T) {
 }
 
 // healthy waits until no node finds anything.
-func (b *brokenBed) healthy(t *testing.T) {
+func (b *brokenCluster) healthy(t *testing.T) {
 	t.Helper()
 	var wg sync.WaitGroup
 	var restless atomic.Bool

@@ -26,7 +26,7 @@ func adviceOf(node string, f api.CheckFinding) advice { return advice{node, f.Me
 
 // resolve returns the commands of a printed fix. If the fix refers to another node's `stellar check`, resolve returns the fix
 // of that node's first finding. The second result is false for prose, and for a second referral.
-func (b *brokenBed) resolve(t *testing.T, a advice) (broken.Fix, bool) {
+func (b *brokenCluster) resolve(t *testing.T, a advice) (broken.Fix, bool) {
 	t.Helper()
 	t.Logf("%s advises: %s\n%s", a.node, a.text, cause.Caveat(a.caveat).Line())
 	fix, isCommand := broken.ParseFix(a.text)
@@ -46,7 +46,7 @@ func (b *brokenBed) resolve(t *testing.T, a advice) (broken.Fix, bool) {
 }
 
 // awaitFinding waits until `stellar check` on the node has a finding with the code. An empty code stands for any.
-func (b *brokenBed) awaitFinding(t *testing.T, node, code string) (finding api.CheckFinding) {
+func (b *brokenCluster) awaitFinding(t *testing.T, node, code string) (finding api.CheckFinding) {
 	t.Helper()
 	wait.Until(t, "check on "+node+" finds "+code, func() error {
 		found, err := b.check(b.nodes[node])
@@ -62,15 +62,13 @@ func (b *brokenBed) awaitFinding(t *testing.T, node, code string) (finding api.C
 
 // proves runs the fix that the commands have printed, and those of the set-up's further causes. Then the user's traffic must pass,
 // the commands must be content, and nothing else may have opened. All that must still hold later; see lasts.
-func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix broken.Fix) {
+func (b *brokenCluster) proves(t *testing.T, s broken.Setup, commands []string, fix broken.Fix) {
 	t.Helper()
 	if !s.Passes {
 		b.awaitCut(t, s)
 	}
 	for _, edit := range s.Edit {
-		if err := b.sh(edit.On, edit.Run); err != nil {
-			t.Fatal(err)
-		}
+		b.mustRun(t, edit.On, edit.Run)
 	}
 	others := b.probeBystanders(s, fix)
 	b.apply(t, fix)
@@ -93,7 +91,7 @@ func (b *brokenBed) proves(t *testing.T, s broken.Setup, commands []string, fix 
 }
 
 // awaitRepaired waits until the user's traffic passes, the commands are content, and nothing else has changed.
-func (b *brokenBed) awaitRepaired(t *testing.T, when string, s broken.Setup, commands []string, others bystanders) {
+func (b *brokenCluster) awaitRepaired(t *testing.T, when string, s broken.Setup, commands []string, others bystanders) {
 	t.Helper()
 	b.awaitOpen(t, when, slices.Concat(s.Traffic, others.open))
 	for _, command := range commands {
@@ -106,7 +104,7 @@ func (b *brokenBed) awaitRepaired(t *testing.T, when string, s broken.Setup, com
 
 // content returns an error while trace names a cause, or while check finds an error or the set-up's cause. Other warnings may
 // remain, such as that of a published port which the set-up's firewall closes on purpose.
-func (b *brokenBed) content(s broken.Setup, command string) error {
+func (b *brokenCluster) content(s broken.Setup, command string) error {
 	if command == "trace" {
 		named, text, err := b.traced(s)
 		if err == nil && named.Code != "" {
@@ -123,7 +121,7 @@ func (b *brokenBed) content(s broken.Setup, command string) error {
 
 // apply runs a fix in a root shell of its node. The bed stands in for the service manager. The user confirms each question,
 // and knows the address of the router.
-func (b *brokenBed) apply(t *testing.T, fix broken.Fix) {
+func (b *brokenCluster) apply(t *testing.T, fix broken.Fix) {
 	t.Helper()
 	nodes := []string{fix.Node}
 	if fix.Node == broken.EveryNode {
@@ -155,7 +153,7 @@ func (b *brokenBed) apply(t *testing.T, fix broken.Fix) {
 }
 
 // restart restarts a service as systemd does, which also ends a stopped process.
-func (b *brokenBed) restart(t *testing.T, node, service string) {
+func (b *brokenCluster) restart(t *testing.T, node, service string) {
 	t.Helper()
 	n := b.nodes[node]
 	switch {

@@ -16,8 +16,11 @@ import (
 // bystanderPorts are SSH, and two ports that a host's firewall usually closes.
 var bystanderPorts = []int{22, 3306, 8081}
 
-// nextHomeAddress is the last number of the public address that the home gets after a fix.
-const nextHomeAddress = 77
+// The last numbers of the home's public address, at first and after a firewall's fix.
+const (
+	firstHomeAddress = 10
+	nextHomeAddress  = 77
+)
 
 var (
 	firewallCommand = regexp.MustCompile(`^(nft|ufw|firewall-cmd|ip6?tables\S*) `)
@@ -39,7 +42,7 @@ type hostChange struct {
 }
 
 // noteChange records how a reboot would undo a command, if it would. It must run before that command.
-func (b *brokenBed) noteChange(t *testing.T, node, command string) {
+func (b *brokenCluster) noteChange(t *testing.T, node, command string) {
 	t.Helper()
 	host := b.nodes[node].host
 	var undo string
@@ -65,7 +68,7 @@ func (b *brokenBed) noteChange(t *testing.T, node, command string) {
 }
 
 // lasts repeats the proof of a fix after what happens to machines sooner or later.
-func (b *brokenBed) lasts(t *testing.T, s broken.Setup, commands []string, others bystanders) {
+func (b *brokenCluster) lasts(t *testing.T, s broken.Setup, commands []string, others bystanders) {
 	t.Helper()
 	if len(b.changes) == 0 && b.docker == nil {
 		return
@@ -78,7 +81,7 @@ func (b *brokenBed) lasts(t *testing.T, s broken.Setup, commands []string, other
 	if b.home != nil && changedFirewall {
 		b.awaitClosed(t, "after the reload", s.Closed) // A ban of the home ends with its address.
 		s.Closed = slices.DeleteFunc(slices.Clone(s.Closed), func(p broken.Probe) bool { return p.From == "b" })
-		b.home.setPublic(nextHomeAddress)
+		b.redial(nextHomeAddress)
 	}
 	b.awaitRepaired(t, "later", s, commands, others)
 }
@@ -90,7 +93,7 @@ running=$(docker ps --format '{{.Label "com.docker.compose.service"}}' -f label=
 
 // reboot drops what the fixes have changed only in the kernel, and loads the hosts' files. Those have the lines that the
 // fixes' caveats have named.
-func (b *brokenBed) reboot(t *testing.T) {
+func (b *brokenCluster) reboot(t *testing.T) {
 	t.Helper()
 	changes := b.changes
 	b.changes = nil
@@ -115,7 +118,7 @@ func (b *brokenBed) reboot(t *testing.T) {
 }
 
 // load adds the lines of an edit to their file, and loads that file. The bed stands in for the network manager.
-func (b *brokenBed) load(t *testing.T, node string, edit broken.Edit) {
+func (b *brokenCluster) load(t *testing.T, node string, edit broken.Edit) {
 	t.Helper()
 	t.Logf("%s adds %q to %s", node, edit.Lines, edit.Place)
 	each := func(prefix string) string { return prefix + strings.Join(edit.Lines, "\n"+prefix) }
@@ -140,7 +143,7 @@ func (b *brokenBed) load(t *testing.T, node string, edit broken.Edit) {
 }
 
 // loadIptables is load for a file in the format of iptables-save.
-func (b *brokenBed) loadIptables(t *testing.T, node string, edit broken.Edit) {
+func (b *brokenCluster) loadIptables(t *testing.T, node string, edit broken.Edit) {
 	t.Helper()
 	m := iptablesPlace.FindStringSubmatch(edit.Place)
 	table, file := m[1], m[2]
@@ -180,7 +183,7 @@ func editRules(t *testing.T, edit broken.Edit, file string) string {
 }
 
 // mustRun runs a script on a node, unless it is empty.
-func (b *brokenBed) mustRun(t *testing.T, node, script string) {
+func (b *brokenCluster) mustRun(t *testing.T, node, script string) {
 	t.Helper()
 	if script == "" {
 		return
@@ -195,7 +198,7 @@ type bystanders struct{ open, closed []broken.Probe }
 
 // probeBystanders tries an SSH client, two other ports of the host, and a plain Docker project, if the fix changes the host's
 // firewall, routes or settings. Only a firewall's fix must keep closed what was closed, because other faults cut off all.
-func (b *brokenBed) probeBystanders(s broken.Setup, fix broken.Fix) (found bystanders) {
+func (b *brokenCluster) probeBystanders(s broken.Setup, fix broken.Fix) (found bystanders) {
 	changesFirewall := slices.ContainsFunc(fix.Commands, firewallCommand.MatchString)
 	changesHost := slices.ContainsFunc(fix.Commands, func(command string) bool {
 		return ipCommand.MatchString(command) || mtuCommand.MatchString(command) || sysctlCommand.MatchString(command)

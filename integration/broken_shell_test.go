@@ -20,7 +20,7 @@ import (
 func (n *node) commandDir() string { return filepath.Join(n.dir, "commands") }
 
 // install makes a program a command of a node's shell.
-func (b *brokenBed) install(n *node, name, program string) {
+func (b *brokenCluster) install(n *node, name, program string) {
 	b.t.Helper()
 	link := filepath.Join(n.commandDir(), name)
 	if err := errors.Join(os.MkdirAll(n.commandDir(), 0o700), os.RemoveAll(link), os.Symlink(program, link)); err != nil {
@@ -29,7 +29,7 @@ func (b *brokenBed) install(n *node, name, program string) {
 }
 
 // script writes a shell script, and returns its path.
-func (b *brokenBed) script(text string) string {
+func (b *brokenCluster) script(text string) string {
 	b.t.Helper()
 	path := filepath.Join(b.t.TempDir(), "script")
 	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+text+"\n"), 0o700); err != nil {
@@ -40,7 +40,7 @@ func (b *brokenBed) script(text string) string {
 
 // installFirewalls gives a node's shell the real ufw, firewall-cmd and netfilter-persistent, with their default configuration.
 // kind is a set-up's field firewall. If it names firewalld, that daemon is started.
-func (b *brokenBed) installFirewalls(n *node, kind string) {
+func (b *brokenCluster) installFirewalls(n *node, kind string) {
 	b.t.Helper()
 	var newer []string
 	if kind == firewalld2 {
@@ -57,7 +57,7 @@ func (b *brokenBed) installFirewalls(n *node, kind string) {
 }
 
 // env are the variables of the set-ups' commands on a node.
-func (b *brokenBed) env(n *node) []string {
+func (b *brokenCluster) env(n *node) []string {
 	out := append(os.Environ(), n.addressEnv(), "UPLINK=eth0", "BRIDGE=stellar0", "NETWORK=172.16.0.0/12", "ROUTER=192.0.2.254", "PORT=port2",
 		"DATA_DIR="+filepath.Join(n.dir, "data"), "ROOT="+n.root(), "CLOCK="+filepath.Join(n.dir, "clock"))
 	for i, name := range []string{"A", "B", "C"} {
@@ -75,7 +75,7 @@ func (b *brokenBed) env(n *node) []string {
 }
 
 // sh runs commands where a set-up says.
-func (b *brokenBed) sh(on, script string) error {
+func (b *brokenCluster) sh(on, script string) error {
 	n := b.nodes[on[:1]]
 	if on == "switch" {
 		n = b.nodes["b"]
@@ -110,7 +110,7 @@ func (b *brokenBed) sh(on, script string) error {
 }
 
 // typed runs a command on a node as an administrator would; it exits with 0 or 5.
-func (b *brokenBed) typed(n *node, args ...string) (string, error) {
+func (b *brokenCluster) typed(n *node, args ...string) (string, error) {
 	args = append([]string{"-a", "unix://" + filepath.Join(n.dir, "run", "stellar.sock")}, args...)
 	cmd, start := n.host.Command(binary, args...)
 	cmd.Env = append(os.Environ(), raceOptions, "STELLAR_CHECK_ROOT="+n.root())
@@ -137,7 +137,7 @@ func (b *brokenBed) typed(n *node, args ...string) (string, error) {
 }
 
 // check is what `stellar check` finds on a node.
-func (b *brokenBed) check(n *node) ([]api.CheckFinding, error) {
+func (b *brokenCluster) check(n *node) ([]api.CheckFinding, error) {
 	text, err := b.typed(n, "check", "-o", "json", "--data-dir", filepath.Join(n.dir, "data"), "--run-dir", filepath.Join(n.dir, "run"),
 		"--containerd-address", n.containerd.Address)
 	if err != nil {
@@ -165,7 +165,7 @@ func tracingNode(s broken.Setup) (node, container string) {
 }
 
 // traced returns the cause that `stellar trace` names, or the zero value if no hop is broken.
-func (b *brokenBed) traced(s broken.Setup) (cause api.TraceCause, said string, err error) {
+func (b *brokenCluster) traced(s broken.Setup) (cause api.TraceCause, said string, err error) {
 	args := []string{"trace", "-o", "json"}
 	if s.Probe {
 		args = append(args, "--probe")

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/testx/broken"
+	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -23,81 +26,95 @@ const (
 	notice = time.Second
 )
 
-// TestBrokenSample applies a few set-ups of testdata/broken to real nodes; each cause must be
-// named, and each fix must work and last. It has one set-up for each firewall. TestBroken, in the release tier, applies all.
+// TestBrokenSample applies the set-ups of testdata/broken that have the field sample, and TestBroken all others.
+// `-run 'TestBroken//^NAME$'` applies a single set-up, whichever test has it.
 func TestBrokenSample(t *testing.T) {
 	t.Parallel()
+	applySetups(t, true)
+}
+
+// TestBroken breaks real nodes in each way of testdata/broken. `stellar check` and `stellar trace` must name the right
+// cause first, and find nothing in a healthy set-up. Each fix that is a command must let the user's traffic pass, and
+// open nothing else.
+func TestBroken(t *testing.T) {
+	t.Parallel()
+	applySetups(t, false)
+}
+
+// applySetups runs a parallel subtest for each cluster. STELLAR_SEED shuffles the set-ups.
+func applySetups(t *testing.T, sample bool) {
 	list, err := broken.Load(brokenDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	named := func(setups []broken.Setup, name string) broken.Setup {
-		i := slices.IndexFunc(setups, func(s broken.Setup) bool { return s.Name == name })
-		if i < 0 {
-			t.Fatalf("no set-up %q in %s", name, brokenDir)
-		}
-		return setups[i]
+	setups := slices.DeleteFunc(slices.Concat(list.Healthy, list.Broken), func(s broken.Setup) bool { return s.Sample != sample })
+	if os.Getenv(faults.EnvSeed) != "" {
+		random := rand.New(rand.NewPCG(faults.Seed(t, "./integration"), 0))
+		random.Shuffle(len(setups), func(i, j int) { setups[i], setups[j] = setups[j], setups[i] })
 	}
-	b := newBrokenBed(t, "", false, nil)
-	b.healthy(t)
-	b.allNodes(t)
-	healthy := named(list.Healthy, "three-nodes")
-	t.Run("healthy/"+healthy.Name, func(t *testing.T) { b.findsNothing(t, healthy) })
-	for _, name := range []string{"nft-forward-rule", "ufw", "firewalld2", "iptables-persistent", "route-foreign-first", "rule-blackhole", "container-route", "route-deleted"} {
-		s := named(list.Broken, name)
-		t.Run(name, func(t *testing.T) {
-			if o := b.judges(t, s); o.verdict() == "silent" {
-				t.Errorf("no command names %s", s.Code)
-			}
+	for _, group := range broken.Groups(setups) {
+		t.Run(group.Name, func(t *testing.T) {
+			t.Parallel()
+			applyInTurn(t, group.Setups)
 		})
 	}
 }
 
-// outcome of one set-up.
+// applyInTurn applies set-ups to one cluster, each in a subtest. The first subtest that runs starts the cluster, so -run
+// starts no needless one. A set-up that fails may leave the cluster broken, so the next one gets a new cluster.
+func applyInTurn(owner *testing.T, setups []broken.Setup) {
+	var b *brokenCluster
+	for _, s := range setups {
+		passed := owner.Run(s.Name, func(t *testing.T) {
+			if b == nil {
+				b = newBrokenCluster(owner, s)
+			}
+			b.lendTo(t)
+			b.prepare(t, s)
+			if s.IsHealthy() {
+				b.findsNothing(t, s)
+			} else {
+				b.finds(t, s)
+			}
+		})
+		if !passed {
+			b = nil
+		}
+	}
+}
+
+// outcome is what the commands have said of a broken set-up.
 type outcome struct {
 	setup broken.Setup
 	by    map[string]string // command: the code it named, "" for none
 	// advice has the fix of each command that has named the right cause.
 	advice map[string]advice
-	failed bool // the set-up's subtest has failed
 	// run and prose list the commands whose fix was run, and those whose fix is no command.
 	run, prose []string
 }
 
-// verdict is right, silent or wrong.
-func (o outcome) verdict() string {
-	right := false
+// isWrong reports whether a command has named another cause than the right one.
+func (o outcome) isWrong() bool {
 	for _, code := range o.by {
-		switch code {
-		case o.setup.Code:
-			right = true
-		case "":
-		default:
-			return "wrong"
+		if code != "" && code != o.setup.Code {
+			return true
 		}
 	}
-	if right {
-		return "right"
-	}
-	return "silent"
+	return false
 }
 
-// judges is finds, and fails the test when another cause is named.
-func (b *brokenBed) judges(t *testing.T, s broken.Setup) outcome {
-	t.Helper()
-	o := b.finds(t, s)
-	switch o.verdict() {
-	case "wrong":
-		t.Errorf("wrong: want %s, have %v", s.Code, o.by)
-	case "silent":
-		t.Logf("silent: want %s, have %v", s.Code, o.by)
+// isComplete reports whether each command that must name the right cause has done so.
+func (o outcome) isComplete() bool {
+	for command, code := range o.by {
+		if code == "" && command != o.setup.MayMiss {
+			return false
+		}
 	}
-	o.failed = t.Failed()
-	return o
+	return len(o.advice) > 0
 }
 
 // allNodes: one command has every node check itself.
-func (b *brokenBed) allNodes(t *testing.T) {
+func (b *brokenCluster) allNodes(t *testing.T) {
 	t.Helper()
 	text, err := b.typed(b.nodes["a"], "check", "--all-nodes", "-o", "json")
 	var r api.CheckReport
@@ -111,7 +128,7 @@ func (b *brokenBed) allNodes(t *testing.T) {
 
 // finds breaks the bed, types the commands and proves their fixes. If check and trace print different fixes, it breaks the bed
 // once for each.
-func (b *brokenBed) finds(t *testing.T, s broken.Setup) outcome {
+func (b *brokenCluster) finds(t *testing.T, s broken.Setup) {
 	t.Helper()
 	o, other := b.round(t, s, s.Find)
 	if other != "" {
@@ -122,7 +139,6 @@ func (b *brokenBed) finds(t *testing.T, s broken.Setup) outcome {
 		if len(second.run) == 0 {
 			t.Errorf("the fix of %s was not run", other)
 		}
-		o.run = append(o.run, second.run...)
 	}
 	switch {
 	case len(o.prose) > 0 && s.Prose == "":
@@ -130,15 +146,13 @@ func (b *brokenBed) finds(t *testing.T, s broken.Setup) outcome {
 	case len(o.prose) == 0 && s.Prose != "":
 		t.Error("the set-up has the field prose, but no command has printed prose")
 	}
-	return o
 }
 
 // round breaks the bed, types the commands, proves the first fix that is a command, and mends the bed. other is the command
 // whose different fix is still to be proved, if there is one.
-func (b *brokenBed) round(t *testing.T, s broken.Setup, commands []string) (o outcome, other string) {
+func (b *brokenCluster) round(t *testing.T, s broken.Setup, commands []string) (o outcome, other string) {
 	t.Helper()
 	undo := s.Undo
-	defer func() { b.mend(t, s, undo) }() // also of what was broken by half: the set-ups after this one need the bed
 	b.wreck(t, s)
 	o = b.diagnose(t, s, commands)
 	var first broken.Fix
@@ -164,40 +178,34 @@ func (b *brokenBed) round(t *testing.T, s broken.Setup, commands []string) (o ou
 		undo = cmp.Or(s.Reset, s.Undo)
 		b.proves(t, s, o.run, first)
 	}
+	b.mend(t, s, undo)
 	return o, other
 }
 
-// diagnose types the commands until one of them names a cause.
+// diagnose types the commands until they name the right cause.
 //
-// In the Docker bed, a machine notices a silent peer only after some time, and may name a consequence until then. There diagnose
-// waits until all commands name the right cause.
-func (b *brokenBed) diagnose(t *testing.T, s broken.Setup, commands []string) outcome {
+// With Docker, a machine notices a silent peer only after some time, and may name a consequence until then. In the other
+// clusters, a wrong cause fails the test at once.
+func (b *brokenCluster) diagnose(t *testing.T, s broken.Setup, commands []string) outcome {
 	t.Helper()
 	if !s.Now {
 		time.Sleep(notice)
 	}
-	for deadline := time.Now().Add(wait.Timeout); ; time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(wait.Timeout); ; time.Sleep(notice) {
 		b.renewFault(t, s)
 		o, said := b.ask(t, s, commands)
-		done := o.verdict() != "silent"
-		if s.Bed == broken.DockerBed {
-			done = len(o.advice) == len(commands)
-		}
-		if done && o.verdict() == "right" {
+		if o.isComplete() && !o.isWrong() {
 			return o
 		}
-		if done || time.Now().After(deadline) {
-			t.Log(said)
-			if s.Bed == broken.DockerBed {
-				t.Errorf("want %s of each command, have %v", s.Code, o.by)
-			}
-			return o
+		isFinal := o.isWrong() && s.Bed != broken.DockerBed
+		if isFinal || time.Now().After(deadline) {
+			t.Fatalf("want %s of each command, have %v\n%s", s.Code, o.by, said)
 		}
 	}
 }
 
 // ask types commands of a set-up.
-func (b *brokenBed) ask(t *testing.T, s broken.Setup, commands []string) (o outcome, said string) {
+func (b *brokenCluster) ask(t *testing.T, s broken.Setup, commands []string) (o outcome, said string) {
 	t.Helper()
 	o = outcome{setup: s, by: map[string]string{}, advice: map[string]advice{}}
 	var found []api.CheckFinding
@@ -266,14 +274,8 @@ func wantSameFix(t *testing.T, found []api.CheckFinding, traced string) {
 }
 
 // findsNothing types both commands in a healthy set-up.
-func (b *brokenBed) findsNothing(t *testing.T, s broken.Setup) {
-	if s.Bed != "" {
-		b.healthy(t)
-	}
-	if err := b.sh(s.On, s.Setup); err != nil {
-		t.Fatal(err)
-	}
-	defer b.mend(t, s, s.Undo)
+func (b *brokenCluster) findsNothing(t *testing.T, s broken.Setup) {
+	b.mustRun(t, s.On, s.Setup)
 	time.Sleep(2 * notice) // the agent may have something to do about it
 	for _, n := range b.nodes {
 		if found, err := b.check(n); err != nil {
@@ -294,4 +296,5 @@ func (b *brokenBed) findsNothing(t *testing.T, s broken.Setup) {
 		}
 	}
 	b.awaitOpen(t, "in the healthy set-up", s.Traffic)
+	b.mend(t, s, s.Undo)
 }

@@ -57,7 +57,7 @@ var lanOpen = []broken.Probe{
 }
 
 // listen starts a web server at a place. Its answer is the place's name, followed by enough bytes to fill several packets.
-func (b *brokenBed) listen(place string, ports ...int) {
+func (b *brokenCluster) listen(place string, ports ...int) {
 	b.t.Helper()
 	answer := place + "\n" + strings.Repeat(".", 8000)
 	server := &http.Server{ReadHeaderTimeout: wait.Timeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -79,7 +79,7 @@ func (b *brokenBed) listen(place string, ports ...int) {
 }
 
 // addStranger gives the router the stranger's address, and routes the stranger's packets for each prefix to a node.
-func (b *brokenBed) addStranger(address string, via map[string]string) {
+func (b *brokenCluster) addStranger(address string, via map[string]string) {
 	b.t.Helper()
 	ip := "ip -4"
 	if netip.MustParseAddr(address).Is6() {
@@ -93,7 +93,7 @@ func (b *brokenBed) addStranger(address string, via map[string]string) {
 }
 
 // at calls f in the network namespace of a node, a container or the stranger.
-func (b *brokenBed) at(place string, f func() error) error {
+func (b *brokenCluster) at(place string, f func() error) error {
 	if place == stranger {
 		return b.lan.Outside.Do(f)
 	}
@@ -113,7 +113,7 @@ func (b *brokenBed) at(place string, f func() error) error {
 }
 
 // pid returns the first process of a container. A container of Docker is written as NODE/NAME.
-func (b *brokenBed) pid(container string) (int, error) {
+func (b *brokenCluster) pid(container string) (int, error) {
 	node, name, ofDocker := strings.Cut(container, "/")
 	if !ofDocker {
 		return b.pids[container], nil
@@ -126,7 +126,7 @@ func (b *brokenBed) pid(container string) (int, error) {
 }
 
 // addresses returns the addresses of a probe's destination. It returns none for a name that the source must resolve.
-func (b *brokenBed) addresses(to string) ([]string, error) {
+func (b *brokenCluster) addresses(to string) ([]string, error) {
 	if _, err := netip.ParseAddr(to); err == nil {
 		return []string{to}, nil
 	}
@@ -160,7 +160,7 @@ func (b *brokenBed) addresses(to string) ([]string, error) {
 var errNoAnswer = errors.New("no answer")
 
 // try sends a probe. It succeeds if any address of the destination answers.
-func (b *brokenBed) try(p broken.Probe, timeout time.Duration) error {
+func (b *brokenCluster) try(p broken.Probe, timeout time.Duration) error {
 	addresses, err := b.addresses(p.To)
 	if err != nil {
 		return err
@@ -204,7 +204,7 @@ func fetchByAddress(p broken.Probe, to netip.Addr, timeout time.Duration) error 
 }
 
 // fetchByName sends a probe with the container's own resolver.
-func (b *brokenBed) fetchByName(p broken.Probe, timeout time.Duration) error {
+func (b *brokenCluster) fetchByName(p broken.Probe, timeout time.Duration) error {
 	wget := []string{"timeout", strconv.Itoa(1 + int(timeout.Seconds())), "wget", "-qO-", "http://" + net.JoinHostPort(p.To, strconv.Itoa(p.Port))}
 	var body string
 	var err error
@@ -227,7 +227,7 @@ func wantAnswer(p broken.Probe, body string) error {
 }
 
 // tryAll sends the probes at once, and returns the result of each.
-func (b *brokenBed) tryAll(probes []broken.Probe, timeout time.Duration) []error {
+func (b *brokenCluster) tryAll(probes []broken.Probe, timeout time.Duration) []error {
 	results := make([]error, len(probes))
 	var wg sync.WaitGroup
 	for i, p := range probes {
@@ -242,7 +242,7 @@ func (b *brokenBed) tryAll(probes []broken.Probe, timeout time.Duration) []error
 }
 
 // awaitOpen waits until all probes pass.
-func (b *brokenBed) awaitOpen(t *testing.T, when string, probes []broken.Probe) {
+func (b *brokenCluster) awaitOpen(t *testing.T, when string, probes []broken.Probe) {
 	t.Helper()
 	if err := wait.Poll(func() error { return errors.Join(b.tryAll(probes, openWithin)...) }); err != nil {
 		t.Fatalf("%s, traffic does not pass: %v", when, err)
@@ -250,7 +250,7 @@ func (b *brokenBed) awaitOpen(t *testing.T, when string, probes []broken.Probe) 
 }
 
 // awaitCut waits until one of the set-up's probes fails.
-func (b *brokenBed) awaitCut(t *testing.T, s broken.Setup) {
+func (b *brokenCluster) awaitCut(t *testing.T, s broken.Setup) {
 	t.Helper()
 	err := wait.Poll(func() error {
 		b.renewFault(t, s)
@@ -266,7 +266,7 @@ func (b *brokenBed) awaitCut(t *testing.T, s broken.Setup) {
 
 // awaitClosed waits until the probes, and those that the bed never lets pass, get no answer. It waits because an agent that
 // has just started may still be restoring its rules.
-func (b *brokenBed) awaitClosed(t *testing.T, when string, probes []broken.Probe) {
+func (b *brokenCluster) awaitClosed(t *testing.T, when string, probes []broken.Probe) {
 	t.Helper()
 	probes = slices.Concat(b.closed, probes)
 	err := wait.Poll(func() (wrong error) {

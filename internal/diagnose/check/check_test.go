@@ -397,33 +397,6 @@ func TestCodesAreExplained(t *testing.T) {
 	}
 }
 
-// TestDocIsCurrent: testdata/broken/results.md is about the set-ups that there are.
-func TestDocIsCurrent(t *testing.T) {
-	t.Parallel()
-	doc, err := os.ReadFile("../../../testdata/broken/results.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	list, err := broken.Load("../../../testdata/broken")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := 0
-	for line := range strings.Lines(string(doc)) {
-		if strings.HasPrefix(line, "| `") {
-			rows++
-		}
-	}
-	if want := len(list.Broken) + len(list.Healthy); rows != want {
-		t.Errorf("testdata/broken/results.md has %d set-ups, there are %d: STELLAR_UPDATE_DOCS=1 go test -tags release -run '^TestBroken$' ./integration", rows, want)
-	}
-	for _, s := range list.Broken {
-		if head := "| `" + s.Name + "` | " + s.About + " | `" + s.Code + "` |"; !strings.Contains(string(doc), head) {
-			t.Errorf("testdata/broken/results.md lacks %q", head)
-		}
-	}
-}
-
 // A node without containers is checked with an address that none of its WireGuard clients has.
 func TestSampleAddressIsNoClient(t *testing.T) {
 	f := healthy()

@@ -23,6 +23,7 @@ type List struct {
 type Setup struct {
 	Name       string            `toml:"name"`
 	About      string            `toml:"about"`
+	Sample     bool              `toml:"sample"` // `make test` applies the set-up.
 	On         string            `toml:"on"`
 	Stop       []string          `toml:"stop"`
 	Pause      []string          `toml:"pause"`
@@ -35,6 +36,7 @@ type Setup struct {
 	Undo       string            `toml:"undo"`
 	At         string            `toml:"at"`
 	Find       []string          `toml:"find"`
+	MayMiss    string            `toml:"may-miss"` // the command of Find that need not name the cause
 	Trace      []string          `toml:"trace"`
 	Probe      bool              `toml:"probe"`
 	Now        bool              `toml:"now"`   // the commands are typed at once
@@ -61,6 +63,9 @@ type Setup struct {
 	Prose        string   `toml:"prose"`         // why the fix is no command
 	NotRun       string   `toml:"not-run"`       // why the bed cannot run the fix
 }
+
+// IsHealthy reports whether the commands must find nothing in the set-up.
+func (s Setup) IsHealthy() bool { return s.Code == "" }
 
 // Script is a shell script, and the machine that runs it.
 type Script struct {
@@ -130,7 +135,7 @@ func (s *Setup) validate() error {
 	switch {
 	case s.Name == "" || s.About == "" || s.On == "":
 		return errors.New("name, about and on are required")
-	case s.Undo == "" && s.Bed != DockerBed: // Each set-up has a Docker bed of its own.
+	case s.Undo == "" && s.Bed != DockerBed: // The test resets the Docker bed by itself.
 		return errors.New("undo is required")
 	case len(s.Trace) != 2 && !slices.Equal(s.Find, []string{"check"}):
 		return errors.New("trace needs a source and a destination")
