@@ -258,15 +258,9 @@ func TestConnectivity(t *testing.T) {
 	wantBare(t, "at the end", nodes, before)
 }
 
-// TestPing (real containerd): containers, nodes and addresses are reached by name,
-// from this node, out of its containers and out of another node's.
-func TestPing(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 2)
-	a, b := nodes[0], nodes[1]
-	for _, n := range nodes {
-		n.routed(nodes...)
-	}
+// testPing: containers, nodes and addresses are reached by name, from this node, out of its
+// containers and out of another node's. It ends by killing b's agent.
+func testPing(t *testing.T, a, b *node) {
 	web, db := a.start("web"), b.start("db")
 	a.eventually("a knows of db", func() error { _, err := a.run("ping", "db", "-c", "1"); return err })
 	for _, tt := range []struct{ args, head, from string }{
@@ -316,5 +310,4 @@ func TestPing(t *testing.T) {
 	if _, err := a.run("ping", "web", "--from", "db", "-c", "1"); exitCode(err) != 3 || !strings.Contains(err.Error(), "node b") {
 		t.Errorf("that of the source must: %v", err)
 	}
-	b.startAgent()
 }

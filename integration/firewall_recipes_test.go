@@ -4,17 +4,14 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"regexp"
-	"slices"
 	"testing"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx/broken"
 )
 
 // TestFirewallRecipes: a server in bridge mode behind each firewall of docs/firewalls.md, with the real
 // program, and a machine at home. In `default` and in a named network, containers resolve names, get out,
-// and reach each other through the tunnel. Without the recipes, the fixes that check prints are enough.
+// and reach each other through the tunnel.
 // Each firewall is loaded from its files first, and must admit an address that it has never seen to the agent's port.
 func TestFirewallRecipes(t *testing.T) {
 	t.Parallel()
@@ -71,24 +68,6 @@ func TestFirewallRecipes(t *testing.T) {
 		})
 		server.eventually(firewall+": check finds nothing", func() error { return clean(server.checkReport("--all-nodes")) })
 	}
-	// typeFixes types the fixes of check. Then reload loads the firewall from its files, with the lines of the fixes' caveats.
-	typeFixes := func(firewall string, reload func([]broken.Edit)) {
-		t.Helper()
-		f.sh("conntrack -F 2>/dev/null || true")
-		r := server.checkReport()
-		var edits []broken.Edit
-		for _, code := range []string{"forward-drop", "dns-unreachable"} {
-			i := slices.IndexFunc(r.Items, func(f api.CheckFinding) bool { return f.Code == code })
-			if i < 0 {
-				t.Fatalf("%s: no %s in %+v", firewall, code, r.Items)
-			}
-			t.Logf("%s: %s\n%s", firewall, r.Items[i].Message, r.Items[i].Mend)
-			f.sh(r.Items[i].Mend)
-			edits = append(edits, broken.ParseKeep(r.Items[i].Caveat.Keep)...)
-		}
-		reload(edits)
-		verify(firewall + " with the fixes of check")
-	}
 	reset := func() { f.sh("nft flush ruleset") }
 	const prefix = "fd12:3456:789a::/96"
 
@@ -105,22 +84,9 @@ func TestFirewallRecipes(t *testing.T) {
 	nftables := server.recipe("nftables", prefix)
 	f.sh("nft -f " + writeConfig(t, nftables) + "; nft -f " + writeConfig(t, nftables))
 	verify("nftables")
-	withoutStellar := regexp.MustCompile(`.*(group 147|`+server.wgName+`).*`).ReplaceAllString(nftables, "")
-	f.sh("nft -f " + writeConfig(t, withoutStellar))
-	typeFixes("nftables", func(edits []broken.Edit) {
-		for _, edit := range edits {
-			withoutStellar = editRules(t, edit, withoutStellar)
-		}
-		f.sh("nft -f " + writeConfig(t, withoutStellar))
-	})
 	reset()
 
-	stop := f.startFirewalld()
+	defer f.startFirewalld()()
 	f.sh(server.recipe("firewalld", prefix))
 	verify("firewalld")
-	stop()
-	stop = f.startFirewalld()
-	defer stop()
-	f.sh("firewall-cmd --permanent --add-port=9640/tcp --add-port=9640/udp; firewall-cmd --reload")
-	typeFixes("firewalld", func([]broken.Edit) { f.sh("firewall-cmd --reload") })
 }

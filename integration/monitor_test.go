@@ -1,9 +1,14 @@
+//go:build release
+
 package integration
 
 import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
+	"syscall"
+	"testing"
 
 	"stellar.io/stellar/api"
 )
@@ -39,4 +44,58 @@ func (m *node) sees(other *node, want string) {
 		}
 		return fmt.Errorf("%+v", list.Items)
 	})
+}
+
+// startTwoHomes forms the cluster, with the labels on each container. All three hosts drop what
+// they do not know.
+func startTwoHomes(t testing.TB, o nodeOptions, labels ...string) *twoHomes {
+	t.Helper()
+	in := newLab(t)
+	h := &twoHomes{site: in.newSite(10), address: map[*node]string{}}
+	h.server, h.b, h.c = in.newNode(o).atPublic(1), in.newNode(o).atSite(h.site, 12), in.newNode(o).atSite(in.newSite(20), 13)
+	for _, m := range []*node{h.server, h.b, h.c} {
+		m.host.Run(t, "nft", `table inet filter { chain input { type filter hook input priority 0; policy drop;
+			ct state established,related accept; iifname lo accept; meta l4proto { tcp, udp } th dport { 53, 9640 } accept; }; }`)
+		if m == h.server {
+			m.startAgent("--init")
+			m.awaitReady()
+		} else {
+			m.startAgent()
+			m.joinAt(h.server, "192.0.2.1")
+		}
+		h.address[m] = m.serve("app-"+m.name, labels...).Address
+	}
+	h.server.sees(h.b, "ready tunnel alive")
+	h.server.sees(h.c, "ready tunnel alive")
+	h.b.sees(h.server, "ready tunnel alive")
+	h.b.sees(h.c, "ready relay alive")
+	return h
+}
+
+// TestDeadMachineBehindNAT: its container leaves the service, by the tunnel and by the relay, also
+// where the agent is dead. That machine's own container stays.
+func TestDeadMachineBehindNAT(t *testing.T) {
+	t.Parallel()
+	h := startTwoHomes(t, nodeOptions{}, "service", "web")
+	askers := []*asker{h.server.asker("app-a"), h.b.asker("app-b")}
+	for _, a := range askers {
+		a.becomes("web"+inDefault, h.addresses(h.server, h.b, h.c)...)
+	}
+	_ = h.b.stopAgent(syscall.SIGKILL) // the error is the signal
+	h.c.powerOff()
+	for _, a := range askers {
+		a.becomes("web"+inDefault, h.addresses(h.server, h.b)...)
+	}
+	h.server.sees(h.c, "lost tunnel dead")
+	h.server.sees(h.b, "lost tunnel alive")
+	_, metrics := h.server.get("/metrics")
+	for _, want := range []string{`stellar_peer_up{node="b"} 1`, `stellar_peer_up{node="c"} 0`, `stellar_peer_path_info{node="c",path="tunnel"} 1`} {
+		if !strings.Contains(metrics, want) {
+			t.Errorf("the metrics lack %s", want)
+		}
+	}
+	h.b.startAgent()
+	h.b.awaitReady()
+	h.b.sees(h.c, "lost relay dead")
+	t.Log("\n" + h.b.cli("node", "ls", "-o", "wide"))
 }

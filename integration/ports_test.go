@@ -67,14 +67,13 @@ func TestPublishedPort(t *testing.T) {
 	}
 	n.await("second", "attached")
 	n.answers(n.outside, at)
+	testPublishedBehindFirewalls(t, n)
 }
 
-// TestPublishedBehindFirewalls: what docs/ports.md says of them.
-func TestPublishedBehindFirewalls(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, nodeOptions{})
-	n.publisher("web", "8080:7000,5432:7000")
-	n.await("web", "attached")
+// testPublishedBehindFirewalls: what docs/ports.md says of them. Port 8080 is published already.
+func testPublishedBehindFirewalls(t *testing.T, n *node) {
+	n.publisher("db", "5432:7000")
+	n.answers(n.outside, "192.0.2.1:5432")
 	const at = "192.0.2.1:8080"
 	silent := func(when, address string) {
 		t.Helper()

@@ -54,14 +54,14 @@ services:
       traefik.http.middlewares.lan-only.ipallowlist.sourcerange: 192.168.1.0/24
 `
 
-// publicBed compares `stellar port ls --public` with what real Traefiks serve to the internet.
-type publicBed struct{ *discoveryPair }
+// publicView compares `stellar port ls --public` with what real Traefiks serve to the internet.
+type publicView struct{ *discoveryPair }
 
 // TestPublicView forwards a port to a Traefik at home that reads Docker's socket, and runs a second Traefik on the server
 // that reads a discovery socket. Both nodes must list the same ports and host names, and admit what they cannot see.
 func TestPublicView(t *testing.T) {
 	t.Parallel()
-	b := publicBed{newDiscoveryPair(t)}
+	b := publicView{newDiscoveryPair(t)}
 	b.startHomeTraefik()
 	b.lists()
 	b.asksBeforeForwarding()
@@ -88,7 +88,7 @@ func TestPublicView(t *testing.T) {
 	b.admitsSilentNodes()
 }
 
-func (b publicBed) startHomeTraefik() {
+func (b publicView) startHomeTraefik() {
 	file := filepath.Join(b.t.TempDir(), "traefik.yml")
 	if err := os.WriteFile(file, []byte(homeTraefikFile), 0o600); err != nil {
 		b.t.Fatal(err)
@@ -105,7 +105,7 @@ func (b publicBed) startHomeTraefik() {
 }
 
 // awaitTraefikBehind waits until the server knows a port's target, and the target's entry point has executed Traefik.
-func (b publicBed) awaitTraefikBehind(port, target string) {
+func (b publicView) awaitTraefikBehind(port, target string) {
 	b.t.Helper()
 	b.server.eventually("the preview of the port names Traefik", func() error {
 		r := b.server.output(b.server.command("/", binary, "port", "add", port, target, "--masquerade", "--dry-run"))
@@ -116,7 +116,7 @@ func (b publicBed) awaitTraefikBehind(port, target string) {
 	})
 }
 
-func (b publicBed) asksBeforeForwarding() {
+func (b publicView) asksBeforeForwarding() {
 	const add, question = "stellar port add 8080 edge:80", "Really forward port 8080/tcp to edge?"
 	notice := []string{"opens edge:80 to everyone on the internet", "nas-apps.example.com   none", "photos.example.com     lan-only", "add later become public too"}
 	b.awaitTraefikBehind("8080", "edge:80")
@@ -136,7 +136,7 @@ func (b publicBed) asksBeforeForwarding() {
 }
 
 // followsExternalServices forwards ports to a LAN device and to a Traefik in host mode, and removes the ports again.
-func (b publicBed) followsExternalServices() {
+func (b publicView) followsExternalServices() {
 	args := strings.Fields("run -d --name hosted --stop-signal SIGKILL --network host -l traefik.enable=false -v " + b.home.daemon.socket() + ":/docker.sock:ro")
 	for _, mount := range traefikMounts(b.t) {
 		args = append(args, "-v", mount)
@@ -159,7 +159,7 @@ func (b publicBed) followsExternalServices() {
 }
 
 // admitsSilentNodes stops each agent in turn. The ports keep working, so the other node must still list what it knows.
-func (b publicBed) admitsSilentNodes() {
+func (b publicView) admitsSilentNodes() {
 	_ = b.home.stopAgent(syscall.SIGTERM) // The error only reports the signal.
 	b.server.says("/", "stellar port ls --public", 0, "8080/tcp", "INCOMPLETE", "the agent of node b does not answer")
 	b.server.says("/", "stellar port ls --public -o json", 0, `"complete": false`)
@@ -172,7 +172,7 @@ func (b publicBed) admitsSilentNodes() {
 }
 
 // lists waits until both nodes print the same complete view, with exactly these ports at the server's address.
-func (b publicBed) lists(want ...string) {
+func (b publicView) lists(want ...string) {
 	b.t.Helper()
 	b.server.eventually("both nodes list the public ports", func() error {
 		onServer, serverErr := b.server.run("port", "ls", "--public", "-o", "json")

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -26,11 +28,7 @@ services:
 // nerdctl. The other machine uses Docker and is behind a NAT.
 func TestServiceStates(t *testing.T) {
 	t.Parallel()
-	liveServiceStates(t, true)
-}
-
-func liveServiceStates(t *testing.T, dockerAtHome bool) {
-	cloud, home := startMixedPair(t, dockerAtHome)
+	cloud, home := startMixedPair(t, true)
 	cloud.write("compose.yaml", serviceStatesFile)
 	home.write("compose.yaml", serviceStatesFile)
 	home.compose("up", "-d", "app", "job")
@@ -52,18 +50,15 @@ func liveServiceStates(t *testing.T, dockerAtHome bool) {
 		t.Errorf("the idle cluster has sent %d reports", sent)
 	}
 
-	failServices(cloud, home, dockerAtHome)
-	acceptStrayAfterLoss(cloud, home, dockerAtHome)
+	failServices(cloud, home)
+	acceptStrayAfterLoss(cloud, home)
 }
 
 // failServices makes services on the home machine crash, restart in a loop and become unhealthy. `stellar check` must
 // report one finding per service, and no additional finding for the crashed app's forwarded port.
-func failServices(cloud, home *composeDir, dockerAtHome bool) {
+func failServices(cloud, home *composeDir) {
 	t := cloud.t
 	home.compose("up", "-d", "loop", "sick")
-	if !dockerAtHome { // Without systemd, nerdctl schedules no health checks.
-		home.output(home.command("/", "nerdctl", "container", "healthcheck", "shop-sick-1"))
-	}
 	_, _ = home.shell("shop-app-1", "echo >/tmp/crash") // The shell command may fail, because the crash can kill it.
 	cloud.seesServices("shop", home.node, "app crashed", "job completed", "loop restarting", "sick running unhealthy")
 	t.Log("\n" + cloud.cli("service", "ls"))
@@ -87,18 +82,11 @@ func failServices(cloud, home *composeDir, dockerAtHome bool) {
 //  1. The copy starts on the home machine, with separate data. Clients must not reach it yet.
 //  2. The server's agent stops, which leaves the cluster without a Raft leader.
 //  3. The user accepts the copy with `stellar compose up`. Clients must now reach it.
-func acceptStrayAfterLoss(cloud, home *composeDir, dockerAtHome bool) {
+func acceptStrayAfterLoss(cloud, home *composeDir) {
 	t := cloud.t
 	cloud.cli("port", "add", "8001", "database:80")
 	home.write(".env", "DATA=empty\n")
-	if dockerAtHome {
-		home.plain("up", "-d", "db")
-	} else {
-		home.write("labels.yaml", "services: {db: {network_mode: none, labels: {stellar.io/network: shop-default}}}\n")
-		if r := home.output(home.command(home.path, "nerdctl", "compose", "-f", "compose.yaml", "-f", "labels.yaml", "up", "-d", "db")); r.code != 0 {
-			t.Fatal(r)
-		}
-	}
+	home.plain("up", "-d", "db")
 	cloud.findsExactly("", "service-stray shop/db")
 	home.gets("shop-app-1", map[string]string{"db": "real", "database": "real"})
 	cloud.compose("stop", "db")
@@ -121,4 +109,10 @@ func acceptStrayAfterLoss(cloud, home *composeDir, dockerAtHome bool) {
 	home.seesServices("shop", cloud.node, "db unknown", "proxy unknown")
 	home.compose("up", "-d", "db")
 	home.gets("shop-app-1", map[string]string{"db": "empty", "database": "empty"})
+}
+
+// servedReports returns how many Services.List requests from peers this node has answered. The metric exists only after
+// the first such request.
+func (n *node) servedReports() int {
+	return n.metric(n.t, `stellar_peer_served_total{procedure="stellar.v1.Services/List",result="ok"}`)
 }

@@ -65,3 +65,18 @@ func (m *node) uplinkBytes() float64 {
 	}
 	return links[0].Stats64.RX.Bytes + links[0].Stats64.TX.Bytes
 }
+
+// idlePorts is the number of forwarded ports with which BenchmarkTargetIdleTraffic measures.
+const idlePorts = 50
+
+// forwardMany forwards ports from 8000 on to a container of machine.respond, by TCP and UDP in turns.
+func (n *node) forwardMany(count int, target string) {
+	n.t.Helper()
+	for i := range count {
+		if i%2 == 0 {
+			n.forward(fmt.Sprint(8000+i), target+":7000")
+		} else {
+			n.forward(fmt.Sprint(8000+i, "/udp"), target+":7001")
+		}
+	}
+}

@@ -45,7 +45,7 @@ func (t traced) String() string {
 	return b.String()
 }
 
-// TestTrace: on healthy nodes every hop is OK, on every kind of way, and packets pass.
+// TestTrace: on healthy nodes every hop is OK, on every kind of way, and packets pass. The same cluster then tests ping.
 func TestTrace(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 2)
@@ -104,13 +104,13 @@ func TestTrace(t *testing.T) {
 			t.Errorf("trace %v:\n%s", wrong, out)
 		}
 	}
+	testPing(t, a, b)
 	tracePeerDead(t, a, b, a1, b1)
 }
 
-// tracePeerDead: the peer's agent dies, and its data plane goes on. That it is dead is
+// tracePeerDead: the peer's agent has died, and its data plane goes on. That it is dead is
 // the cause, and this side's part is there.
 func tracePeerDead(t *testing.T, a, b *node, a1, b1 endpoint) {
-	_ = b.stopAgent(9)
 	got, err := a.trace(a1.Container, b1.Container)
 	if err == nil || got.Cause == nil || got.Cause.Code != "agent-down" || got.Cause.Subject != "b" {
 		t.Fatalf("peer's agent dead: %v\n%s", err, got)

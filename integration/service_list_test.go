@@ -58,9 +58,3 @@ func (n *node) findsExactly(flags string, want ...string) (report api.CheckRepor
 	})
 	return report
 }
-
-// servedReports returns how many Services.List requests from peers this node has answered. The metric exists only after
-// the first such request.
-func (n *node) servedReports() int {
-	return n.metric(n.t, `stellar_peer_served_total{procedure="stellar.v1.Services/List",result="ok"}`)
-}
