@@ -65,7 +65,8 @@ func (c dockerConsole) wantInterfaces(container string, want int) {
 func TestConnectKeepsIsolation(t *testing.T) {
 	t.Parallel()
 	p := newMachinePair(t, nodeOptions{docker: debianDocker})
-	server, c := dockerConsole{p.server, p.server.project("unused", "")}, dockerConsole{p.home, p.home.project("unused", "")}
+	atServer, atHome := p.project("unused", "services: {web: {<<: *server}}")
+	server, c := dockerConsole{p.server, atServer}, dockerConsole{p.home, atHome}
 	c.refusesToConnect(server)
 	c.recreatesNetwork()
 	c.changesCluster()

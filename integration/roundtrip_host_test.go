@@ -56,8 +56,6 @@ type labService struct {
 	keys []string // additional "key: value" entries of the service in the compose file
 }
 
-func pickOne[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
-
 func (l *homelab) oneIn(n int) bool { return l.rand.IntN(n) == 0 }
 
 func generateHomelab(seed uint64, newDocker bool) *homelab {
@@ -76,16 +74,16 @@ func generateHomelab(seed uint64, newDocker bool) *homelab {
 	}
 	harmlessFlags := [][]string{nil, {"--attachable", "--label", "owner=a b"}, {"--opt", "com.docker.network.driver.mtu=1300"}}
 	l.networks = []*labNetwork{{
-		name: pickOne(l.rand, "proxy", "proxy_net", "Web.Front", "my_shared_net"), key: "proxy", flags: pickOne(l.rand, harmlessFlags...),
+		name: drawOne(l.rand, "proxy", "proxy_net", "Web.Front", "my_shared_net"), key: "proxy", flags: drawOne(l.rand, harmlessFlags...),
 	}, {
 		name: "chosen_net", key: "chosen", subnet: "172.30.0",
-		flags: pickOne(l.rand, []string{"--subnet", "172.30.0.0/16"}, []string{"--subnet", "172.30.0.0/16", "--gateway", "172.30.0.1"}),
+		flags: drawOne(l.rand, []string{"--subnet", "172.30.0.0/16"}, []string{"--subnet", "172.30.0.0/16", "--gateway", "172.30.0.1"}),
 	}, {
-		name: pickOne(l.rand, "edge", "edge_net", "Web.Edge"), key: "edge", flags: pickOne(l.rand, harmlessFlags...),
+		name: drawOne(l.rand, "edge", "edge_net", "Web.Edge"), key: "edge", flags: drawOne(l.rand, harmlessFlags...),
 	}}
 	names := []string{"shop", "my_app", "2fa", "home-lab", "a-project-with-a-rather-long-name"}
 	l.rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-	for i, state := range []string{"running", "running", pickOne(l.rand, "stopped", "created")} {
+	for i, state := range []string{"running", "running", drawOne(l.rand, "stopped", "created")} {
 		l.addProject(names[i], state)
 	}
 	l.projects[1].trustsDocker = seed%3 == 1
@@ -98,14 +96,14 @@ func (l *homelab) addProject(name, state string) {
 	back := l.secondNetwork(p)
 	db := l.addService(p, "db", own, back)
 	db.keys = append(db.keys, `healthcheck: {test: [CMD, "true"], interval: 1h, start_period: 1h, start_interval: 200ms}`)
-	webNetworks := pickOne(l.rand, []*labNetwork{l.networks[labProxy]}, []*labNetwork{l.networks[labProxy], own})
+	webNetworks := drawOne(l.rand, []*labNetwork{l.networks[labProxy]}, []*labNetwork{l.networks[labProxy], own})
 	if len(l.projects) == 0 || state != "running" {
 		webNetworks = append(webNetworks, l.networks[labEdge])
 	}
 	web := l.addService(p, "web", webNetworks...)
 	web.keys = append(web.keys, fmt.Sprintf(`ports: ["%d:80"]`, 8000+l.containers))
 	if l.oneIn(2) {
-		web.keys = append(web.keys, pickOne(l.rand, "depends_on: {db: {condition: service_healthy}}", `links: ["db:sql"]`))
+		web.keys = append(web.keys, drawOne(l.rand, "depends_on: {db: {condition: service_healthy}}", `links: ["db:sql"]`))
 	}
 	switch {
 	case len(l.projects) == 0:
@@ -121,7 +119,7 @@ func (l *homelab) addProject(name, state string) {
 
 // secondNetwork generates an additional network for the project, with randomly chosen settings.
 func (l *homelab) secondNetwork(p *labProject) *labNetwork {
-	n := &labNetwork{key: pickOne(l.rand, "back", "Back_End", "z.net"), owner: p}
+	n := &labNetwork{key: drawOne(l.rand, "back", "Back_End", "z.net"), owner: p}
 	n.name = p.name + "_" + n.key
 	switch index := len(l.projects); l.rand.IntN(8) {
 	case 0:
@@ -145,8 +143,8 @@ func (l *homelab) secondNetwork(p *labProject) *labNetwork {
 func (l *homelab) addService(p *labProject, name string, networks ...*labNetwork) *labService {
 	l.containers++
 	s := &labService{name: name, keys: []string{
-		"restart: " + pickOne(l.rand, `"no"`, "unless-stopped", "always"),
-		"volumes: [" + pickOne(l.rand, "/data", "./"+name+":/data", name+":/data") + "]",
+		"restart: " + drawOne(l.rand, `"no"`, "unless-stopped", "always"),
+		"volumes: [" + drawOne(l.rand, "/data", "./"+name+":/data", name+":/data") + "]",
 	}}
 	var endpoints []string
 	for i, n := range networks {

@@ -102,7 +102,7 @@ func killAtEachStep(t *testing.T, l *homelab) {
 	var proxy dockerProxy
 	b := l.newHost(t, proxy.serve)
 	b.initCluster()
-	project := b.newKilledProject(pickOne(l.rand, `"no"`, "unless-stopped", "always"))
+	project := b.newKilledProject(drawOne(l.rand, `"no"`, "unless-stopped", "always"))
 	victims, turn := []string{"command", "agent", "dockerd"}, l.rand.IntN(3)
 	for step := 1; ; step++ {
 		project.compose("up", "-d")
