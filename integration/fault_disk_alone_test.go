@@ -12,7 +12,6 @@ import (
 // TestFaultDiskAlone: one node alone has nobody to go on without it: it waits for its
 // disk, loses nothing over losses of power, and leads again without a restart.
 func TestFaultDiskAlone(t *testing.T) {
-	t.Parallel()
 	b := startDisks(t, 1)
 	b.load()
 	for _, survives := range []float64{0, 0.5, 1} {

@@ -23,6 +23,8 @@ type diskCluster struct {
 	disks map[*node]*faultfs.Disk
 }
 
+// startDisks is not for parallel tests. The test's process serves the disks, so other tests would slow them down, and
+// the mount namespaces of other tests would keep them from being unmounted.
 func startDisks(t testing.TB, size int) *diskCluster {
 	t.Helper()
 	b := &diskCluster{disks: map[*node]*faultfs.Disk{}}
@@ -91,7 +93,6 @@ func (n *node) reason(check string) (reason string) {
 // TestFaultDisks lets the disks of three voters hang, stall, fill up and fail under load, and cuts their power. Only a
 // power cut restarts an agent.
 func TestFaultDisks(t *testing.T) {
-	t.Parallel()
 	b := startDisks(t, 3)
 	b.load()
 	t.Logf("the leader's disk hangs, and another node leads after %s", b.hangLeader())

@@ -15,7 +15,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // pod is a namespace of a CNI client.
@@ -129,8 +128,9 @@ func wantReachable(t testing.TB, pods []pod) {
 	})
 }
 
-// backupAndRestore returns the longest time from a restore until all leases were claimed again.
-func backupAndRestore(t testing.TB, rounds int) (slowest time.Duration) {
+// backupAndRestore makes a backup, adds 500 leases and a node, and restores the backup. It returns the time until all
+// leases were claimed again. No address may be held twice, and each must be reached.
+func backupAndRestore(t testing.TB) (took time.Duration) {
 	t.Helper()
 	nodes := newNodes(t, 4, nodeOptions{})
 	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
@@ -153,48 +153,42 @@ func backupAndRestore(t testing.TB, rounds int) (slowest time.Duration) {
 		n.routed(nodes...)
 		clients[n] = n.client()
 	}
-	for round := range rounds {
-		began := time.Now()
-		b.cli("raft", "snapshot", "restore", "-y", file)
-		restored := time.Now()
-		for _, n := range nodes {
-			n.eventually("every lease is claimed, as "+n.name+" sees it", func() error {
-				return wantUsed(context.Background(), clients[n], pods)
-			})
-		}
-		a.claimed(len(nodes))
-		took, claimed := time.Since(restored), len(pods)
-		for _, n := range nodes { // who has which takes longer to ask than to claim
-			if err := wantHeld(context.Background(), clients[n], pods); err != nil {
-				t.Errorf("as %s sees it: %v", n.name, err)
-			}
-			if g := n.generation(); g != 2+round {
-				t.Errorf("%s has generation %d", n.name, g)
-			}
-		}
-		slowest = max(slowest, took)
-		for _, n := range nodes {
-			pods = append(pods, n.startPods(t, watched, fmt.Sprintf("then-%d", round), 2)...)
-		}
-		seen := map[string]string{}
-		for _, p := range pods {
-			if other := seen[p.address]; other != "" {
-				t.Errorf("%s has the address of %s: %s", p.id, other, p.address)
-			}
-			seen[p.address] = p.id
-		}
-		a.eventually("nothing is wrong", func() error {
-			out, err := a.run("ipam", "check")
-			if err == nil && !strings.Contains(out, "no problems") {
-				err = fmt.Errorf("%s", out)
-			}
-			return err
+	b.cli("raft", "snapshot", "restore", "-y", file)
+	restored := time.Now()
+	for _, n := range nodes {
+		n.eventually("every lease is claimed, as "+n.name+" sees it", func() error {
+			return wantUsed(context.Background(), clients[n], pods)
 		})
-		wantReachable(t, pods)
-		a.cli("cluster", "end-reclaim", "-y")
-		sameState(t, nodes)
-		faults.Report(t, faults.Namespaces, "backup, 500 leases and a node more, restore", "restored in %s, %d leases on %d nodes re-claimed %s later: 0 doubled, all reachable",
-			restored.Sub(began).Round(time.Millisecond), claimed, len(nodes), took.Round(time.Millisecond))
 	}
-	return slowest
+	a.claimed(len(nodes))
+	took = time.Since(restored)
+	for _, n := range nodes { // who has which takes longer to ask than to claim
+		if err := wantHeld(context.Background(), clients[n], pods); err != nil {
+			t.Errorf("as %s sees it: %v", n.name, err)
+		}
+		if g := n.generation(); g != 2 {
+			t.Errorf("%s has generation %d", n.name, g)
+		}
+	}
+	for _, n := range nodes {
+		pods = append(pods, n.startPods(t, watched, "then", 2)...)
+	}
+	seen := map[string]string{}
+	for _, p := range pods {
+		if other := seen[p.address]; other != "" {
+			t.Errorf("%s has the address of %s: %s", p.id, other, p.address)
+		}
+		seen[p.address] = p.id
+	}
+	a.eventually("nothing is wrong", func() error {
+		out, err := a.run("ipam", "check")
+		if err == nil && !strings.Contains(out, "no problems") {
+			err = fmt.Errorf("%s", out)
+		}
+		return err
+	})
+	wantReachable(t, pods)
+	a.cli("cluster", "end-reclaim", "-y")
+	sameState(t, nodes)
+	return took
 }

@@ -27,7 +27,7 @@ func BenchmarkTargetLostEvents(b *testing.B) {
 }
 
 func BenchmarkTargetRestore(b *testing.B) {
-	bench.Time(b, "a backup is restored → 500 later leases are claimed again", backupAndRestore(b, 1))
+	bench.Time(b, "a backup is restored → 500 later leases are claimed again", backupAndRestore(b))
 }
 
 func BenchmarkTargetFollowedServerKilled(b *testing.B) {
