@@ -90,12 +90,6 @@ func (n *node) take(to *node) hold {
 // The tokens that it has made before are worth nothing.
 func TestRemovedServerIsOut(t *testing.T) {
 	t.Parallel()
-	removeServer(t)
-}
-
-// removeServer returns how long after `node rm` the members had closed the removed server's connections.
-func removeServer(t testing.TB) (took time.Duration) {
-	t.Helper()
 	nodes := startCluster(t, 4)
 	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
 	d.cli("cluster", "leave", "-y")
@@ -121,7 +115,6 @@ func removeServer(t testing.TB) (took time.Duration) {
 	if err := json.Unmarshal([]byte(a.cli("node", "rm", "-y", "--force", "c", "-o", "json")), &removal); err != nil {
 		t.Fatal(err)
 	}
-	removed := time.Now()
 	for _, h := range holds {
 		select {
 		case err := <-h.events:
@@ -135,7 +128,6 @@ func removeServer(t testing.TB) (took time.Duration) {
 			}
 		}
 	}
-	took = time.Since(removed)
 	for _, h := range holds {
 		if _, err := h.makeToken(ctx); err == nil {
 			t.Errorf("a removed server has made a token at %s", h.at.name)
@@ -160,7 +152,6 @@ func removeServer(t testing.TB) (took time.Duration) {
 	}
 	d.join(b, b.token())
 	sameState(t, []*node{a, b, d})
-	return took
 }
 
 // refusal is why a node does not accept a connection of n's machine, nil if it does.

@@ -55,11 +55,10 @@ func underLoad(t *testing.T, nodes []*node) (stop func() map[string]*node) {
 // release is an earlier commit of Stellar.
 type release struct {
 	commit string
-	level  int // its ipam.Level
 }
 
 // lastRelease is the commit that counts as released (CONTRIBUTING.md, "Compatibility").
-var lastRelease = release{"17c3baa8", 9}
+var lastRelease = release{"17c3baa8"}
 
 // releaseTags are the build tags with which the Makefile of the earlier commits built them.
 const releaseTags = "hashicorpmetrics,grpcnotrace"

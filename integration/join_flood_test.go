@@ -133,9 +133,8 @@ func TestWrongJoinsCostNothing(t *testing.T) {
 }
 
 // joinDuringFlood has joiner join at one of the members, whose first is the leader, after count
-// wrong joins and while more arrive. It returns how long the join took. The flood runs under
-// the command through, if one is given.
-func joinDuringFlood(t testing.TB, members []*node, at, joiner *node, perSecond, count int, through ...string) (took time.Duration) {
+// wrong joins and while more arrive.
+func joinDuringFlood(t testing.TB, members []*node, at, joiner *node, perSecond, count int) {
 	t.Helper()
 	a := members[0]
 	if len(members) > 2 { // of two one votes
@@ -152,7 +151,7 @@ func joinDuringFlood(t testing.TB, members []*node, at, joiner *node, perSecond,
 	})
 	began, index, lines := time.Now(), a.raftIndex(), a.logLines()
 
-	args := append(through, os.Args[0], floodVerb, at.address(), token, fmt.Sprint(perSecond), fmt.Sprint(count))
+	args := []string{os.Args[0], floodVerb, at.address(), token, fmt.Sprint(perSecond), fmt.Sprint(count)}
 	cmd, start := a.outside.Command(args[0], args[1:]...)
 	cmd.Stderr = os.Stderr
 	stdin, inErr := cmd.StdinPipe()
@@ -169,9 +168,7 @@ func joinDuringFlood(t testing.TB, members []*node, at, joiner *node, perSecond,
 	if ticks := uint64(time.Since(began)/(10*time.Second)) + 1; entries > ticks {
 		t.Errorf("at %s: %d Raft entries, of which the clock has made %d at most", at.name, entries, ticks)
 	}
-	typed := time.Now()
 	answer, err := joiner.tryJoin(at, right)
-	took = time.Since(typed)
 	if err != nil {
 		t.Errorf("a right join at %s: %v %s", at.name, err, answer)
 	}
@@ -187,7 +184,6 @@ func joinDuringFlood(t testing.TB, members []*node, at, joiner *node, perSecond,
 		t.Errorf("at %s: %d log lines, at most %d\n%s", at.name, logged, most, a.tail())
 	}
 	t.Logf("at %s: %d wrong joins in %s", at.name, f.Sent, time.Since(began).Round(time.Millisecond))
-	return took
 }
 
 func (n *node) logLines() int {
