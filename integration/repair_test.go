@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/base/config"
 )
@@ -42,29 +41,25 @@ func routedDamage(a, b endpoint) []damage {
 }
 
 // repairs runs the command of d and waits until container a reaches its address again.
-func (n *node) repairs(d damage) (took time.Duration) {
+func (n *node) repairs(d damage) {
 	n.t.Helper()
 	n.host.Run(n.t, d.breakIt[0], d.breakIt[1:]...)
-	start := time.Now()
 	n.eventually(d.name, func() error {
 		_, err := n.exec("a", "ping", "-c", "1", "-W", "1", d.reach)
 		return err
 	})
-	return time.Since(start)
 }
 
 // repairsRoutes flushes the agent's routes and waits until they are back.
-func (n *node) repairsRoutes() (took time.Duration) {
+func (n *node) repairsRoutes() {
 	n.t.Helper()
 	n.host.Run(n.t, "ip", "route", "flush", "proto", "147")
-	start := time.Now()
 	n.eventually("route is back", func() error {
 		if out := n.host.Run(n.t, "ip", "route"); !strings.Contains(out, "unreachable 172.16.0.0/12") {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
 	})
-	return time.Since(start)
 }
 
 // TestRepair: in each mode, the agent repairs its links, addresses, routes, rules and sysctls.

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,22 +17,6 @@ import (
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )
-
-// envNamed is how many containers of each kind look at their names; a few are enough each day.
-const envNamed = "STELLAR_RESOLV_RUNS"
-
-func namedRuns(t testing.TB) int {
-	t.Helper()
-	text := os.Getenv(envNamed)
-	if text == "" {
-		return 4
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
 
 const debianName = "docker.io/stellar/debian:test"
 
@@ -163,16 +146,9 @@ func rootFolder(t testing.TB, files map[string]string) string {
 // whatever it is made of.
 func TestResolvFirst(t *testing.T) {
 	t.Parallel()
-	resolvFirst(t, config.ModeBridge)
-}
-
-// resolvFirst returns how many programs missed the names because the hold had lost its race.
-func resolvFirst(t testing.TB, mode string) int64 {
-	t.Helper()
-	var missed atomic.Int64
-	runs := namedRuns(t)
+	const runs = 4 // for each kind of container
 	wrapped := []string{"--runc-binary", runcWrapper(t)}
-	n := startNode(t, nodeOptions{mode: mode, images: []testx.Image{debian(t)}})
+	n := startNode(t, nodeOptions{mode: config.ModeBridge, images: []testx.Image{debian(t)}})
 	folder := rootFolder(t, map[string]string{"etc/resolv.conf": "nameserver 192.0.2.53\n", "etc/hosts": "127.0.0.1 localhost\n"})
 	before := contents(t, folder)
 	if err := os.Chmod(n.containerd.Dir, 0o711); err != nil { // for root users that are not the host's
@@ -204,7 +180,6 @@ func resolvFirst(t testing.TB, mode string) int64 {
 			} else if kind.name == "wrapped" || n.inTime(r.ID) {
 				t.Error(err)
 			} else {
-				missed.Add(1)
 				t.Logf("the agent was late: %v", err)
 			}
 		}
@@ -214,7 +189,7 @@ func resolvFirst(t testing.TB, mode string) int64 {
 		}
 		for range together {
 			starters.Go(func() {
-				for i := next.Add(1); i <= int64(runs); i = next.Add(1) {
+				for i := next.Add(1); i <= runs; i = next.Add(1) {
 					look(i)
 				}
 			})
@@ -231,5 +206,4 @@ func resolvFirst(t testing.TB, mode string) int64 {
 	if after := contents(t, folder); after != before {
 		t.Errorf("the user's folder was\n%s\nand is\n%s", before, after)
 	}
-	return missed.Load()
 }

@@ -92,7 +92,8 @@ func checkRunRejected(t *testing.T, n *node) {
 
 // checkStartOfRejected checks that a rejected container that an earlier command has created is stopped, not removed.
 func checkStartOfRejected(t *testing.T, n *node) {
-	d := n.project("shop", composeServer+"services: {web: {<<: *server, restart: always}}\n")
+	// Under the policy "always", containerd would start the stopped container before the command does.
+	d := n.project("shop", composeServer+"services: {web: {<<: *server, restart: unless-stopped}}\n")
 	d.compose("up", "-d")
 	id := n.endpointsOf("shop-web-1")[0].Container
 	d.compose("stop")

@@ -191,7 +191,9 @@ func (c *scenarioCluster) verify(before, now *observation, e scenario.Event, ste
 	if w.Encrypt && (before == nil || !before.world.Encrypt) {
 		c.awaitEncryption(now)
 	}
-	c.converge(c.diagnoses())
+	if before == nil || w.Fault.Kind != "" { // Otherwise clusterDiagnosis runs the same check on each node.
+		c.converge(c.diagnoses())
+	}
 	c.converge(c.clusterDiagnosis(step))
 	c.converge(c.publicViews(now))
 	c.must(c.plainText())
