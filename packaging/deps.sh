@@ -129,6 +129,13 @@ fi
 
 ./packaging/nfpm.sh >/dev/null
 
+# The tests of the packages boot a fresh Debian. Making one leaves its archive in .cache.
+if [ ! -e .cache/debian-bed.tar ]; then
+  at=$(mktemp -d)
+  ./packaging/bed.sh debian "$at/root"
+  rm -rf --one-file-system "$at"
+fi
+
 # Prometheus reads the discovery socket, and its promtool checks the alert rules. Debian 13 has them in two packages.
 ./internal/testx/unpack-debian.sh .cache/prometheus bookworm prometheus
 
