@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -35,9 +37,9 @@ func newProgress(what string, total int) *progress {
 	return p
 }
 
-// done is called by one goroutine. A nil progress tells nothing.
+// done is called by one goroutine.
 func (p *progress) done(n int) {
-	if now := time.Now(); p != nil && now.Sub(p.last) >= tellEvery {
+	if now := time.Now(); now.Sub(p.last) >= tellEvery {
 		p.last = now
 		tell("  %s: %d of %d", p.what, n, p.total)
 	}

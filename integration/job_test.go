@@ -39,6 +39,7 @@ func (n *node) awaitSlowly() {
 // TestJob is all that a node is for, in both modes: networks at the first instruction, the
 // way out, the guard, an agent that is killed and comes back, the cleanup.
 func TestJob(t *testing.T) {
+	t.Parallel()
 	t.Run("first container", testFirstContainer)
 	t.Run("two sites", testTwoSites)
 	for _, mode := range []string{config.ModeBridge, config.ModeRouted} {

@@ -7,12 +7,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -113,46 +110,6 @@ func (n *node) said(text string) string {
 		}
 	}
 	return out.String()
-}
-
-// firstInstruction returns how many of so many programs saw their network, started
-// in bursts. p may be nil.
-func (n *node) firstInstruction(p *progress, prefix string, total, burst int, labels map[string]string) int {
-	n.t.Helper()
-	var ready atomic.Int64
-	for first := 0; first < total; first += burst {
-		if first%50 == 0 {
-			n.awaitFree(max(burst, 50))
-		}
-		var wg sync.WaitGroup
-		for i := first; i < min(first+burst, total); i++ {
-			wg.Go(func() {
-				if n.look(fmt.Sprintf("%s%d", prefix, i), labels) {
-					ready.Add(1)
-				}
-			})
-		}
-		wg.Wait()
-		p.done(min(first+burst, total))
-	}
-	return int(ready.Load())
-}
-
-// awaitFree waits until as many addresses are free: some thousand programs a minute have
-// a /22 cool faster than it frees.
-func (n *node) awaitFree(need int) {
-	n.t.Helper()
-	n.eventuallyAfter(config.DefaultConfig().CoolDown.Duration, "free addresses", func() error {
-		out, err := n.run("ipam", "ls", "-o", "json")
-		var list struct{ Items []api.Subnet }
-		if err == nil {
-			err = json.Unmarshal([]byte(out), &list)
-		}
-		if err == nil && (len(list.Items) == 0 || list.Items[0].Free < need) {
-			err = errorText(out)
-		}
-		return err
-	})
 }
 
 // holdConfig is a configuration whose hold knows where the node's containerd is.

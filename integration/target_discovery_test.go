@@ -29,23 +29,23 @@ import (
 // Only ten of the containers run. This favours dockerd in the comparison.
 func BenchmarkTargetDiscovery(b *testing.B) {
 	const containers, starts = 200, 10
-	bed := newDiscoveryPair(b)
-	bed.startTraefik()
+	pair := newDiscoveryPair(b)
+	pair.startTraefik()
 	for i := range containers {
-		bed.home.docker(append([]string{"create"}, routedApp(fmt.Sprint("app", i))[2:]...)...)
+		pair.home.docker(append([]string{"create"}, routedApp(fmt.Sprint("app", i))[2:]...)...)
 	}
 	var delays []time.Duration
 	for i := range starts {
 		name := fmt.Sprint("app", i)
 		time.Sleep(time.Second)
-		bed.home.docker("start", name)
-		for begin := time.Now(); bed.visit("https://"+name+".example.com/") != name; time.Sleep(10 * time.Millisecond) {
+		pair.home.docker("start", name)
+		for begin := time.Now(); pair.visit("https://"+name+".example.com/") != name; time.Sleep(10 * time.Millisecond) {
 			if time.Since(begin) > wait.Timeout {
 				b.Fatalf("%s gets no route", name)
 			}
 		}
 		routed := time.Now()
-		started, err := time.Parse(time.RFC3339Nano, bed.home.docker("inspect", "-f", "{{.State.StartedAt}}", name))
+		started, err := time.Parse(time.RFC3339Nano, pair.home.docker("inspect", "-f", "{{.State.StartedAt}}", name))
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -53,7 +53,7 @@ func BenchmarkTargetDiscovery(b *testing.B) {
 	}
 	bench.Check(b, "a container's start at home → Traefik on the server routes to it, slowest of 10", slices.Max(delays).Seconds(), "s", bench.Limit{Goal: 1, Less: true})
 
-	ours, dockers := alternateListings(b, listing{bed.server.discoverySocket("public"), containers + 1}, listing{bed.home.daemon.socket(), containers})
+	ours, dockers := alternateListings(b, listing{pair.server.discoverySocket("public"), containers + 1}, listing{pair.home.daemon.socket(), containers})
 	bench.Time(b, "list and inspect 200 containers", ours)
 	bench.Time(b, "the same with dockerd", dockers)
 	bench.Check(b, "discovery / dockerd", ours.Seconds()/dockers.Seconds(), "×", bench.Limit{Floor: 1, Less: true})
