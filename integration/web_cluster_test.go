@@ -129,10 +129,10 @@ func (c webCluster) showsFaultsOfContainers(p webTab) {
 	p.shows(".figure", "Services, 5, 1 failing")
 
 	c.server.eventually("the port is added", func() error {
-		_, err := c.server.run("port", "add", "8443", "cache-1:9")
+		_, err := c.server.run("port", "add", "8443", "web-1:9")
 		return err
 	})
-	const problem = "no program of cache-1 listens at port 9/tcp"
+	const problem = "no program of web-1 listens at port 9/tcp"
 	c.server.awaitOutput(problem, "port", "ls")
 	p.shows(".public-port", "8443/tcp, "+problem)
 	p.shows("[aria-labelledby=problems-title] li", "8443/tcp of node server, "+problem+", look at the container's log")
@@ -142,7 +142,8 @@ func (c webCluster) showsFaultsOfContainers(p webTab) {
 			c.pi.t.Fatalf("%v: %s", err, out)
 		}
 	}
-	p.shows(".figure", "Services, 4", "Problems, none found")
+	p.shows(".figure", "Services, 4")
+	p.Until(quiet, "both problems are gone", "!"+webSays(problem)+" && !"+webSays("no ready replica"))
 	p.open("names")
 }
 

@@ -45,7 +45,6 @@ func TestWebPage(t *testing.T) {
 	}
 
 	p.noticesHungAgent()
-	p.followsStop(e)
 
 	if err := n.stopAgent(syscall.SIGKILL); err == nil {
 		t.Error("the agent was not killed")
@@ -55,6 +54,7 @@ func TestWebPage(t *testing.T) {
 	n.awaitReady()
 	p.open("endpoints")
 	p.Until(quiet, "the page comes back by itself, its token good", webLive+" && "+webSays(e.Address))
+	p.followsStop(e)
 	for _, problem := range p.Problems() {
 		agentWasDown, agentWasStarting := strings.Contains(problem, "ERR_"), strings.Contains(problem, "status of 503")
 		if !agentWasDown && !agentWasStarting {
