@@ -345,7 +345,7 @@ func (b *crashNode) files() error {
 
 // host0: routes and filter of the host are what they were when all was new.
 func (b *crashNode) host0() error {
-	rules, err := b.host.Output("nft", "list chain ip stellar postrouting; list chain ip stellar opened-uplinks; list set ip stellar opened")
+	rules, err := b.host.Output("sh", "-ec", "nft list chain ip stellar postrouting; nft list chain ip stellar opened-uplinks; nft list set ip stellar opened")
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 // the goroutines, descriptors, kernel objects and free addresses that it had before.
 func TestShortLivedContainersLeakNothing(t *testing.T) {
 	t.Parallel()
-	const cycles = 5 * restGoroutines
+	const cycles, slack = 300, 5 // Some goroutines and descriptors come and go.
 	n := startNode(t, nodeOptions{config: faultConfig})
 	n.start("steady") // The first attach opens what the agent then keeps.
 	before := n.rests(t, 0)
@@ -28,6 +28,13 @@ func TestShortLivedContainersLeakNothing(t *testing.T) {
 		t.Error("no container was attached before it exited")
 	}
 	n.asBefore(t, before)
+	n.eventually("goroutines and descriptors are given back", func() error {
+		descriptors, goroutines := n.use(t)
+		if descriptors > before.descriptors+slack || goroutines > before.goroutines+slack {
+			return fmt.Errorf("%d descriptors, were %d; %d goroutines, were %d", descriptors, before.descriptors, goroutines, before.goroutines)
+		}
+		return nil
+	})
 	c := n.client()
 	n.eventually("all other addresses are free", func() error {
 		subnets, err := c.Subnets(t.Context())
