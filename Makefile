@@ -169,7 +169,7 @@ ci-deps: root
 
 # What a target does not install, its tests must not use, even where it happens to be present.
 test-packages test-nodes: export STELLAR_TEST_PACKAGED_ONLY := 1
-test-packages test-nodes test-rest race-packages faults-packages: export STELLAR_TEST_NO_CONTAINERD_2 := 1
+test-packages test-nodes rest-longest rest-others race-packages slow-packages: export STELLAR_TEST_NO_CONTAINERD_2 := 1
 
 .PHONY: test-packages
 test-packages: root ## One half of `make test`: each package's own tests
@@ -190,21 +190,34 @@ test: test-deps ## What every change must pass: the packages' tests, and the who
 
 .PHONY: test-rest
 test-rest: ci-deps ## In CI: all other whole-node tests without a build tag, with nerdctl and Docker 28
-	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$((3 * $$(nproc))) -skip '$(call pattern_of,$(FEATURES))' ./integration
+	@$(SIDE_BY_SIDE) rest-longest rest-others
+
+# Go starts parallel tests in no certain order. These get a process of their own, so that none of them runs alone at the end.
+LONGEST_TESTS := TestScenario TestHomelab TestReachabilityMatrix TestClusterRollingUpgrade
+
+.PHONY: rest-longest rest-others
+rest-longest:
+	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$(nproc) -run '$(call pattern_of,$(LONGEST_TESTS))' ./integration
+rest-others:
+	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$((5 * $$(nproc) / 2)) -skip '$(call pattern_of,$(FEATURES) $(LONGEST_TESTS))' ./integration
 
 .PHONY: test-race
-test-race: ci-deps ## In CI: the packages that start goroutines, with the race detector; and the packages' tests with the tag faults
-	@$(MAKE) --no-print-directory --keep-going --jobs 1 race-packages faults-packages
+test-race: ci-deps ## In CI: the packages that start goroutines, with the race detector; then, without it, the packages' tests with the tags faults and !race
+	@$(MAKE) --no-print-directory --keep-going --jobs 1 race-packages slow-packages
 
-FAULTS_FILES = $(filter-out integration/%,$(call tagged,faults || release))
+# The race detector would be too slow for the tests in these files.
+SLOW_FILES = $(filter-out integration/%,$(call tagged,faults || release) $(call tagged,!race))
+
+# The race detector needs a second build of everything. Without inlining, the compiler takes half the time.
+# The standard library keeps it, because the tests spend much of their time there.
+RACE_FLAGS := -race -gcflags=all=-dwarf=false $(foreach prefix,github.com golang.org google.golang.org $(MODULE),'-gcflags=$(prefix)/...=-dwarf=false -l')
 
 # The programs that tests build have no cgo, so they share the build cache with the other targets.
-# The tests with the tag faults are too slow for the race detector.
-.PHONY: race-packages faults-packages
+.PHONY: race-packages slow-packages
 race-packages:
-	@CGO_ENABLED=1 $(TEST_PACKAGES) -count 1 -race -gcflags=all=-dwarf=false -exec 'env CGO_ENABLED=0' $(call longest_first,$(RACE_PACKAGES))
-faults-packages:
-	@$(TEST_PACKAGES) -count 1 -tags=grpcnotrace,faults $(call select,$(FAULTS_FILES))
+	@CGO_ENABLED=1 $(TEST_PACKAGES) -count 1 $(RACE_FLAGS) -exec 'env CGO_ENABLED=0' $(call longest_first,$(RACE_PACKAGES))
+slow-packages:
+	@$(TEST_PACKAGES) -count 1 -tags=grpcnotrace,faults $(call select,$(SLOW_FILES))
 
 .PHONY: test-release
 test-release: root deps build ## Before a release, within an hour: the tests with the tag release, and the main features on containerd 2

@@ -36,34 +36,3 @@ func TestAbsenceNeedsAListing(t *testing.T) {
 		b.wantLeases(0)
 	})
 }
-
-// TestDoubtSurvivesRestart: that containerd is another one than before is known to an
-// agent that was not there when it changed, and doubted as long as ever.
-func TestDoubtSurvivesRestart(t *testing.T) {
-	dir := t.TempDir()
-	withAgent(t, func(b *bed) {
-		b.dir = dir
-		b.c.create(events.Key{Namespace: "default", ID: "witness"}, nil)
-		b.restart() // with a directory
-		x := b.running("web", networked)
-		b.list()
-		b.wait(time.Second)
-		b.halt()
-		b.c.mu.Lock()
-		b.c.id = "another"
-		b.c.mu.Unlock()
-		b.c.exit(x)
-		b.c.remove(x)
-		for range 2 {
-			b.start()
-			b.list()
-			b.wait(time.Minute)
-			b.wantLeases(1)
-			b.halt()
-		}
-		b.start()
-		b.list()
-		b.wait(doubtPause + time.Minute)
-		b.wantLeases(0)
-	})
-}

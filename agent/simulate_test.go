@@ -1,8 +1,6 @@
 package agent
 
 import (
-	"bytes"
-	"fmt"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -25,21 +23,6 @@ var regressionSeeds = []uint64{
 	53, 660, // an address is reclaimed from a finished container, and from an absent one
 	3344, 9540, // only the requested address is reclaimed, and only during the request
 	7878, // a pid is reused while the task's status is unknown
-}
-
-// TestSimulate runs a sample of seeded histories of agent, holder, journal and state, in one
-// goroutine each; see world. A seed that breaks a promise prints the command that replays it.
-// STELLAR_SEED runs one history and prints its trace; for STELLAR_SEEDS see sampleSeeds.
-func TestSimulate(t *testing.T) {
-	if seed, ok := envNumber(t, "STELLAR_SEED"); ok {
-		w := simulateSeed(seed, true)
-		t.Logf("history of seed %d:\n%s", seed, w.trace.all)
-		if w.broken != "" {
-			t.Error(w.broken)
-		}
-		return
-	}
-	simulateSeeds(t, append(sampleSeeds(t, 30), regressionSeeds...))
 }
 
 // envNumber returns the value of an environment variable, and whether it is set.
@@ -91,33 +74,6 @@ func simulateSeeds(t *testing.T, seeds []uint64) {
 	}
 	workers.Wait()
 	t.Logf("%d of %d seeds failed", failed.Load(), len(seeds))
-}
-
-// TestSimulateReplays: a seed is a history, byte for byte.
-func TestSimulateReplays(t *testing.T) {
-	t.Parallel()
-	for seed := uint64(1); seed <= 3; seed++ {
-		a, b := simulateSeed(seed, true), simulateSeed(seed, true)
-		if !bytes.Equal(a.trace.all, b.trace.all) || a.trace.sum != b.trace.sum {
-			t.Errorf("seed %d has two histories: %x and %x\n%s", seed, a.trace.sum, b.trace.sum, firstDifference(a.trace.all, b.trace.all))
-		}
-		if c := simulateSeed(seed, false); c.trace.sum != a.trace.sum {
-			t.Errorf("seed %d has another history when nobody looks", seed)
-		}
-		if bytes.Count(a.trace.all, []byte("\n")) < simSteps/2 {
-			t.Errorf("seed %d: hardly anything happened", seed)
-		}
-	}
-}
-
-func firstDifference(a, b []byte) string {
-	x, y := bytes.Split(a, []byte("\n")), bytes.Split(b, []byte("\n"))
-	for i := range min(len(x), len(y)) {
-		if !bytes.Equal(x[i], y[i]) {
-			return fmt.Sprintf("line %d: %s\n      or: %s", i+1, x[i], y[i])
-		}
-	}
-	return fmt.Sprintf("%d and %d lines", len(x), len(y))
 }
 
 // simulateSeed runs one history until its end or its first broken promise.

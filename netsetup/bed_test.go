@@ -150,8 +150,8 @@ func (b *bed) ensure() *bed {
 	return b
 }
 
-// run starts Run and returns when it watches; it ends with the test.
-func (b *bed) run() {
+// run starts Run and returns when it watches; it ends with the test, or when stop is called.
+func (b *bed) run() (stop func()) {
 	b.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -159,13 +159,15 @@ func (b *bed) run() {
 		defer close(done)
 		_ = b.n.Run(ctx)
 	}()
-	b.t.Cleanup(func() { cancel(); <-done })
+	stop = func() { cancel(); <-done }
+	b.t.Cleanup(stop)
 	wait.Until(b.t, "watching", func() error {
 		if !b.n.ensured.Load() || !b.n.links.watching.Load() {
 			return fmt.Errorf("not yet")
 		}
 		return nil
 	})
+	return stop
 }
 
 // container is a process with a namespace of its own.

@@ -129,10 +129,6 @@ func (s *scene) attack(n int, heal func()) map[string]int {
 // and what is legal loses nothing.
 func TestForged(t *testing.T) {
 	t.Parallel()
-	testForged(t, forgedFrames)
-}
-
-func testForged(t *testing.T, frames int) {
 	s := newScene(t)
 	stop := traffic(t, s.legal, s.victim)
 	for _, agent := range []string{"running", "dead"} {
@@ -142,9 +138,9 @@ func testForged(t *testing.T, frames int) {
 			}
 			s.n = s.network() // for the end of the test; it touches nothing
 		}
-		for kind, seen := range s.attack(frames, func() {}) {
+		for kind, seen := range s.attack(forgedFrames, func() {}) {
 			if seen > 0 {
-				t.Errorf("agent %s: %s: %d of %d passed", agent, kind, seen, frames)
+				t.Errorf("agent %s: %s: %d of %d passed", agent, kind, seen, forgedFrames)
 			}
 		}
 	}
@@ -179,10 +175,7 @@ func TestForgedWithoutGuard(t *testing.T) {
 // frame passes and no legal one is lost.
 func TestForgedDuringRestarts(t *testing.T) {
 	t.Parallel()
-	testForgedDuringRestarts(t, 10, forgedFrames)
-}
-
-func testForgedDuringRestarts(t *testing.T, endpoints, frames int) {
+	const endpoints = 10
 	s := newScene(t)
 	for i := range endpoints {
 		s.attach(fmt.Sprintf("172.16.1.%d", i+2))
@@ -203,7 +196,7 @@ func testForgedDuringRestarts(t *testing.T, endpoints, frames int) {
 		}
 		done <- restarts
 	}()
-	for kind, seen := range s.attack(frames, func() {}) {
+	for kind, seen := range s.attack(forgedFrames, func() {}) {
 		if seen > 0 {
 			t.Errorf("%s: %d passed", kind, seen)
 		}

@@ -22,10 +22,6 @@ var deaf = []string{
 // routing or its neighbours; without the guard it would.
 func TestForgedRouted(t *testing.T) {
 	t.Parallel()
-	testForgedRouted(t, forgedFrames)
-}
-
-func testForgedRouted(t *testing.T, frames int) {
 	b := newBed(t, routedMode, func(c *Config) { c.AgentPorts = agentPorts }).ensure()
 	attacker, victim := b.attach("172.16.0.2"), b.attach("172.16.0.3")
 	if err := b.n.GuardNodes([]netip.AddrPort{netip.MustParseAddrPort("192.0.2.2:9640")}, nil); err != nil {
@@ -70,9 +66,9 @@ func testForgedRouted(t *testing.T, frames int) {
 		}
 		for _, k := range kinds {
 			before := seen()
-			raw.send(t, k.frame, frames)
+			raw.send(t, k.frame, forgedFrames)
 			if n := seen() - before; n > 0 {
-				t.Errorf("agent %s: %s: %d of %d passed", agent, k.name, n, frames)
+				t.Errorf("agent %s: %s: %d of %d passed", agent, k.name, n, forgedFrames)
 			}
 		}
 	}

@@ -145,18 +145,14 @@ func (s seen) count() (total int64) {
 // with and without br_netfilter. As a control, most of them succeed without rules.
 func TestIsolation(t *testing.T) {
 	t.Parallel()
-	testIsolation(t, forgedFrames)
-}
-
-func testIsolation(t *testing.T, frames int) {
 	for _, mode := range []ipam.Mode{ipam.ModeBridge, ipam.ModeRouted} {
 		for _, bridged := range []string{"0", "1"} {
 			t.Run(fmt.Sprintf("%s, bridge-nf %s", mode, bridged), func(t *testing.T) {
 				t.Parallel()
 				p := newPair(t, mode, bridged)
-				p.cross(frames, func(a attempt, crossed int64) {
+				p.cross(forgedFrames, func(a attempt, crossed int64) {
 					if crossed > 0 {
-						t.Errorf("%s: %d of %d crossed", a.name, crossed, frames)
+						t.Errorf("%s: %d of %d crossed", a.name, crossed, forgedFrames)
 					}
 				})
 				for _, b := range []*bed{p.here, p.there} {

@@ -12,10 +12,11 @@ import (
 // TestNoLeaks: attaches and detaches leave no descriptor, and every thread is
 // in the namespace that it should be in.
 func TestNoLeaks(t *testing.T) {
-	inModes(t, func(t *testing.T, mode func(*Config)) { testNoLeaksIn(t, mode, 30) })
+	inModes(t, testNoLeaksIn)
 }
 
-func testNoLeaksIn(t *testing.T, mode func(*Config), cycles int) {
+func testNoLeaksIn(t *testing.T, mode func(*Config)) {
+	const cycles = 30
 	b := newBed(t, mode).ensure()
 	c := b.attach("172.16.0.2")
 	own, err := os.Readlink("/proc/self/ns/net")

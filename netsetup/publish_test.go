@@ -351,10 +351,7 @@ func (c *container) ledWithin(timeout time.Duration, client net.Conn) error {
 // TestRepublished: a UDP client that sends all the time is led to whoever publishes the port.
 func TestRepublished(t *testing.T) {
 	t.Parallel()
-	testRepublished(t, 30)
-}
-
-func testRepublished(t *testing.T, rounds int) {
+	const rounds = 30
 	b := newBed(t, routedMode).ensure()
 	b.run()
 	turns := []*container{b.publishes("172.16.0.10", ":80"), b.publishes("172.16.0.11", ":80")}
@@ -390,9 +387,10 @@ func TestRepublishedByTheDead(t *testing.T) {
 	}
 	b.n.Close()
 	b.n = b.network()
-	b.run()
+	stop := b.run()
 	wait.Until(t, "the second container answers", func() error { return now.led(client) })
 
+	stop() // Otherwise it repairs the rules while its successor writes them.
 	again := b.network()
 	if err := errors.Join(again.Ensure(t.Context()), again.Publish(t.Context(), before.spec.Owner, before.spec.Addr, nil), again.ports.forgetMoved(t.Context())); err != nil {
 		t.Fatal(err)

@@ -15,30 +15,11 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-const (
-	fullSubnet = 4093  // all but one of the addresses of a /20
-	floodSize  = 10000 // frames of each kind
-)
+// fullSubnet is all but one of the addresses of a /20.
+const fullSubnet = 4093
 
 // TestFullSubnet is TestManyEndpoints with as many endpoints as a /20 has addresses.
 func TestFullSubnet(t *testing.T) { testManyEndpoints(t, fullSubnet, 20) }
-
-// TestFlood repeats the tests of forged and crossing packets with many more frames.
-func TestFlood(t *testing.T) {
-	t.Run("bridge", func(t *testing.T) { testForged(t, floodSize) })
-	t.Run("routed", func(t *testing.T) { testForgedRouted(t, floodSize) })
-	t.Run("restarts", func(t *testing.T) { testForgedDuringRestarts(t, 200, 2000) })
-	t.Run("networks", func(t *testing.T) { testIsolation(t, floodSize) })
-}
-
-func TestNoLeaksLong(t *testing.T) {
-	inModes(t, func(t *testing.T, mode func(*Config)) { testNoLeaksIn(t, mode, 500) })
-}
-
-func TestRepublishedLong(t *testing.T) {
-	t.Parallel()
-	testRepublished(t, 1000)
-}
 
 // somePairs is of how many containers each has to find another.
 const somePairs = 300

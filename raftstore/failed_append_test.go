@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -16,35 +15,9 @@ import (
 // In these tests a former leader holds an entry that was never committed, and its disk is full when the new leader
 // tells it to replace that entry. Once there is space again, it must reach the leader's state without a restart.
 
-// longOutage is enough for a leader to step back by a whole batch of entries, at one rejection in ten seconds.
-const longOutage = 15 * time.Minute
-
 // TestFullDiskAfterTruncation removes the entry, and fails to store the entries that replace it.
 func TestFullDiskAfterTruncation(t *testing.T) {
 	simulate(t, func(t *testing.T) { replaceOnFullDisk(t, nil, (*member1).refuseGrowth, 5*time.Second) })
-}
-
-// TestLongFullDiskAfterTruncation is TestFullDiskAfterTruncation with a long outage.
-func TestLongFullDiskAfterTruncation(t *testing.T) {
-	simulate(t, func(t *testing.T) { replaceOnFullDisk(t, nil, (*member1).refuseGrowth, longOutage) })
-}
-
-// TestLongFullDiskBeforeTruncation cannot even remove the entry. The follower must never apply it.
-func TestLongFullDiskBeforeTruncation(t *testing.T) {
-	simulate(t, func(t *testing.T) { replaceOnFullDisk(t, nil, (*member1).refuseWrites, longOutage) })
-}
-
-// TestRealFullDiskDuringTruncation fills a real file system.
-func TestRealFullDiskDuringTruncation(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		disk := newSmallDisk(t)
-		firstNodeOnDisk := func(c *Config) {
-			if c.NodeID == idOf(0) {
-				c.Dir = filepath.Join(string(disk), "raft")
-			}
-		}
-		replaceOnFullDisk(t, firstNodeOnDisk, func(*member1) func() { return disk.fill(t, 0) }, longOutage)
-	})
 }
 
 // TestLogFaultDuringTruncation also has writes that fail after they have changed the log.

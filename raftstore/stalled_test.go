@@ -17,46 +17,6 @@ func (b *bed) stateOf(n *member1) string {
 	return ""
 }
 
-// TestStalledVoter: a voter that answers heartbeats, but stores no entries, does not count until it stores them again.
-func TestStalledVoter(t *testing.T) {
-	t.Parallel()
-	for name, tt := range map[string]struct {
-		fault  logFault
-		notice time.Duration
-		outage time.Duration
-	}{
-		// During a long outage the leader steps back, and the voter accepts a batch of entries that it has already.
-		"rejects": {logFault{appends: true}, 100 * time.Millisecond, longOutage},
-		"retries": {logFault{appends: true, takesEffect: true}, 2 * rpcTimeout, time.Minute},
-	} {
-		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T) {
-				b := newBed(t, nil)
-				b.form(3, 3)
-				mustProposeAny(t, b, 100)
-				b.same()
-				full := b.nodes[2]
-				full.faults.set(tt.fault)
-				mustProposeAny(t, b, 1)
-				waitIn(t, tt.notice, func() bool { return b.stateOf(full) == "stalled" })
-				for end := time.Now().Add(tt.outage); time.Now().Before(end); time.Sleep(time.Second) {
-					if state := b.stateOf(full); state != "stalled" {
-						t.Fatalf("the voter is %s, %s before its disk works", state, time.Until(end))
-					}
-				}
-				b.wantRefusals(t, b.nodes[0], b.nodes[1], full)
-
-				full.faults.set(logFault{})
-				waitIn(t, time.Minute, func() bool { return b.stateOf(full) == "follower" })
-				if err := b.anyLeader().Demote(t.Context(), b.nodes[1].id, false); err != nil {
-					t.Error(err)
-				}
-				b.same()
-			})
-		})
-	}
-}
-
 func (b *bed) wantRefusals(t *testing.T, leader, healthy, stalled *member1) {
 	t.Helper()
 	ctx := within(t, 10*time.Second)

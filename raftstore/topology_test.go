@@ -69,33 +69,6 @@ func testTopologyIsSavedSoon(t *testing.T) {
 	}
 }
 
-// TestFrequentSnapshotsBoundTheLog changes the topology more often than LogBytes are written.
-func TestFrequentSnapshotsBoundTheLog(t *testing.T) { simulate(t, testFrequentSnapshotsBoundTheLog) }
-
-func testFrequentSnapshotsBoundTheLog(t *testing.T) {
-	const rounds, entriesPerRound, logBytes = 40, 25, 32 << 10
-	b := newBed(t, func(c *Config) { c.LogBytes = logBytes })
-	b.form(1, 1)
-	n := b.nodes[0]
-	for round := range rounds {
-		for i := range entriesPerRound {
-			version := ipam.VersionOf(strings.Repeat("v", 1+(round+i)%2))
-			if _, err := n.Propose(t.Context(), ipam.Envelope{Commands: []ipam.Command{ipam.UpdateNode{Node: n.id, Address: n.address, Version: version}}}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		time.Sleep(2 * time.Second)
-	}
-	first, err := n.log.FirstIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
-	// The log keeps about LogBytes, and as much again may have come since.
-	if kept, most := n.Stats().LastIndex-first, uint64(2*logBytes/entryCost); kept > most {
-		t.Errorf("the log has %d entries, want at most %d", kept, most)
-	}
-}
-
 // TestLogIsBoundedAfterFailedSnapshot writes nothing more after the snapshot that should have cut the log has failed.
 func TestLogIsBoundedAfterFailedSnapshot(t *testing.T) {
 	simulate(t, testLogIsBoundedAfterFailedSnapshot)

@@ -308,10 +308,7 @@ func TestSync(t *testing.T) {
 // one route, and each lookup in between finds one of the two next hops.
 func TestFlips(t *testing.T) {
 	t.Parallel()
-	testFlips(t, 100)
-}
-
-func testFlips(t *testing.T, flips int) {
+	const flips = 100
 	host := testx.NewLAN(t, 1).Hosts[0]
 	m, d := startAt(t, host)
 	m.expect(t, host, "b", OK, ipB, true)

@@ -23,6 +23,7 @@ var (
 // finds the files by these exact lines.
 var tagsInCI = map[string]bool{
 	"":                   true,
+	"!race":              true,
 	"faults || release":  true,
 	"release":            false,
 	"kernels":            false,
@@ -111,7 +112,7 @@ func TestCachedResultsFollowTheCheckout(t *testing.T) {
 	t.Parallel()
 	packages := map[string]string{}
 	for _, file := range testFiles(t) {
-		if file.tags == "" {
+		if tagsInCI[file.tags] {
 			packages[filepath.Dir(file.path)] += file.text
 		}
 	}
@@ -126,32 +127,50 @@ func TestCachedResultsFollowTheCheckout(t *testing.T) {
 // test of that row. TestDocumentsNameWhatIs checks that the row's other tests exist.
 func TestPromisesAreProven(t *testing.T) {
 	t.Parallel()
-	inCI := testsInCI(t)
-	promises := rowsBelow(t, "docs/reliability.md", "| no. |")
-	proofs := rowsBelow(t, proofsPage, "| promise |")
-	for name := range promises {
-		if proofs[name] == "" {
-			t.Errorf("%s does not say what proves %s", proofsPage, name)
-		}
+	var promised []string
+	for _, row := range rowsBelow(t, "docs/reliability.md", "| no. |") {
+		promised = append(promised, firstCell(row))
 	}
-	for name, row := range proofs {
-		if promises[name] == "" {
-			t.Errorf("%s proves %s, which the manual does not promise", proofsPage, name)
-		}
-		tests := quotedIn(row, isTest)
-		if slices.Contains([]string{"A1", "A2", "C1", "C2", "N1", "N4"}, name) {
-			continue // Only the tag release has their tests.
-		}
-		if !slices.ContainsFunc(tests, func(test string) bool { return inCI[test] }) {
-			t.Errorf("CI runs no test of %s: it has %v", name, tests)
+	proven := provenInCI(t, "| promise |")
+	slices.Sort(promised)
+	slices.Sort(proven)
+	if !slices.Equal(promised, proven) {
+		t.Errorf("docs/reliability.md promises\n%v\nbut %s has rows for\n%v", promised, proofsPage, proven)
+	}
+}
+
+// TestProtectionsAreProven checks that each section of docs/security.md has rows in proofsPage, and that CI runs a test
+// of each row. A row names its section by a part of the heading, or continues the section above it.
+func TestProtectionsAreProven(t *testing.T) {
+	t.Parallel()
+	sections := provenInCI(t, "| section |")
+	headings := readDocument(t, "docs/security.md").anchors
+	headings[0] = "connections" // The table of connections stands below the page's title.
+	for _, heading := range headings {
+		namesHeading := func(section string) bool { return section != "" && strings.Contains(heading, anchor(section, false)) }
+		if heading != "what-remains-possible" && !slices.ContainsFunc(sections, namesHeading) {
+			t.Errorf("%s does not say what proves the section #%s of docs/security.md", proofsPage, heading)
 		}
 	}
 }
 
-// rowsBelow returns the rows of a page's tables whose head begins with head, by their first cell.
-func rowsBelow(t *testing.T, path, head string) map[string]string {
+// provenInCI returns the first cell of each row of a table in proofsPage. It fails the test for a row of which CI runs no test.
+func provenInCI(t *testing.T, head string) (names []string) {
 	t.Helper()
-	rows, reading := map[string]string{}, false
+	inCI := testsInCI(t)
+	for _, row := range rowsBelow(t, proofsPage, head) {
+		names = append(names, firstCell(row))
+		if !slices.ContainsFunc(quotedIn(row, isTest), func(test string) bool { return inCI[test] }) {
+			t.Errorf("CI runs no test of this row: %s", row)
+		}
+	}
+	return names
+}
+
+// rowsBelow returns the rows of a page's tables whose head begins with head.
+func rowsBelow(t *testing.T, path, head string) (rows []string) {
+	t.Helper()
+	reading := false
 	for _, line := range readDocument(t, path).lines {
 		switch {
 		case !strings.HasPrefix(line, "|"):
@@ -159,11 +178,7 @@ func rowsBelow(t *testing.T, path, head string) map[string]string {
 		case strings.HasPrefix(line, head):
 			reading = true
 		case reading && !strings.HasPrefix(line, "|---"):
-			name := strings.TrimSpace(strings.Split(line, "|")[1])
-			if rows[name] != "" {
-				t.Errorf("%s has two rows for %s", path, name)
-			}
-			rows[name] = line
+			rows = append(rows, line)
 		}
 	}
 	if len(rows) == 0 {
@@ -171,3 +186,5 @@ func rowsBelow(t *testing.T, path, head string) map[string]string {
 	}
 	return rows
 }
+
+func firstCell(row string) string { return strings.TrimSpace(strings.Split(row, "|")[1]) }

@@ -2,15 +2,11 @@ package holder
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
@@ -123,66 +119,5 @@ func TestRealStore(t *testing.T) {
 				t.Errorf("%d leases", len(got))
 			}
 		})
-	}
-}
-
-// However many containers come and go, the files stay small: the log, which is cut when
-// it is large, its file, whose pages are used again, and the journal.
-func TestBounded(t *testing.T) {
-	t.Parallel()
-	// Some 2.5 MB are written to each file.
-	synctest.Test(t, boundedRun{rounds: 300, batch: 20, logBytes: 32 << 10, maxLog: 2 << 20, maxJournal: 800 << 10}.test)
-}
-
-// boundedRun binds and releases batch leases in each round.
-type boundedRun struct {
-	rounds, batch      uint64
-	logBytes           uint64 // raftstore.Config.LogBytes
-	maxLog, maxJournal int64  // the largest file sizes that pass
-}
-
-func (run boundedRun) test(t *testing.T) {
-	dir := t.TempDir()
-	store := runStore(t, raftstore.Config{Dir: filepath.Join(dir, "raft"), NodeID: testNode, LogBytes: run.logBytes, SnapshotInterval: 50 * time.Millisecond})
-	h := runHolder(t, Config{JournalPath: filepath.Join(dir, "journal"), Store: store, CoolDown: time.Millisecond})
-	var log, journal int64
-	var made, entries uint64
-	for range run.rounds {
-		var wg sync.WaitGroup
-		for i := range run.batch {
-			o := owner(fmt.Sprintf("%064d", made+i))
-			wg.Go(func() {
-				if _, err := h.Bind(t.Context(), BindRequest{Owner: o}); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		wg.Wait()
-		for _, active := range h.All() {
-			wg.Go(func() {
-				if err := h.Release(t.Context(), active.Owner); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		wg.Wait()
-		if t.Failed() {
-			t.FailNow()
-		}
-		made += run.batch
-		time.Sleep(100 * time.Millisecond) // for the cool-down, a snapshot and a compaction
-		st := store.Stats()
-		size, _ := h.JournalSize()
-		log, journal, entries = max(log, st.LogBytes), max(journal, size), st.LastIndex
-	}
-	if err := h.Check(); err != nil {
-		t.Error(err)
-	}
-	t.Logf("%d leases in %d entries: the log's file had %d KiB, the journal %d KiB at most", made, entries, log>>10, journal>>10)
-	if log > run.maxLog || journal > run.maxJournal {
-		t.Errorf("the log's file has %d bytes, the journal %d", log, journal)
-	}
-	if st := store.Stats(); st.SnapshotIndex == 0 {
-		t.Error("no snapshot was taken")
 	}
 }

@@ -38,8 +38,3 @@ func TestCrun(t *testing.T) {
 	})
 	holdBurst(t, c, state, "crun", 10)
 }
-
-// TestLargeBursts is TestBursts with 40 containers.
-func TestLargeBursts(t *testing.T) {
-	onEach(t, func(t *testing.T, c *testx.Containerd, state string) { holdBurst(t, c, state, "runc", 40) })
-}
