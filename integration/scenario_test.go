@@ -77,7 +77,7 @@ func runScenario(t *testing.T, seed uint64, s scenario.Scenario, build string) {
 		if s.Start.ConnectsBridges {
 			test = "TestScenarioConnected"
 		}
-		t.Logf("seed %d failed in the last of these steps:\n%s\n%s\n%s", seed, s.Start, strings.Join(steps, "\n"), faults.Replay(test, "./integration", seed, false))
+		t.Logf("seed %d failed in the last of these steps:\n%s\n%s\n%s", seed, s.Start, strings.Join(steps, "\n"), faults.Replay(test, "./integration", seed))
 	})
 	c.buildSites()
 	defer c.saveLogs()

@@ -38,7 +38,7 @@ func TestFaultRaft(t *testing.T) {
 	}
 	for seed := first; seed < first+seeds; seed++ {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { fuzzRaft(t, seed) }) {
-			t.Fatal(faults.Replay(t.Name(), "./raftstore", seed, false))
+			t.Fatal(faults.Replay(t.Name(), "./raftstore", seed))
 		}
 	}
 }

@@ -47,7 +47,7 @@ type rollbackHistory struct {
 func runRollbackHistory(t *testing.T, seed uint64) {
 	defer func() {
 		if t.Failed() {
-			t.Log(faults.Replay("TestFaultRollbacks", "./raftstore", seed, false))
+			t.Log(faults.Replay("TestFaultRollbacks", "./raftstore", seed))
 		}
 	}()
 	h := &rollbackHistory{rng: rand.New(rand.NewPCG(seed, 7)), registered: 10, seen: map[*member1][]ipam.NodeID{}}

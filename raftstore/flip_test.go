@@ -192,7 +192,7 @@ func testFaultStoreDamage(t *testing.T) {
 		}
 		refused, err := s.outcome(cfg)
 		if err != nil {
-			t.Errorf("%s of %s: %v\n%s", d.what, name, err, faults.Replay(t.Name(), "./raftstore", seed, false))
+			t.Errorf("%s of %s: %v\n%s", d.what, name, err, faults.Replay(t.Name(), "./raftstore", seed))
 		}
 		if refused {
 			count["refused"]++

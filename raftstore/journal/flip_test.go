@@ -58,10 +58,10 @@ func TestFaultJournalFlips(t *testing.T) {
 			refused++
 			continue
 		case err != nil:
-			t.Fatalf("%v\n%s", err, faults.Replay(t.Name(), "./raftstore/journal", seed, false))
+			t.Fatalf("%v\n%s", err, faults.Replay(t.Name(), "./raftstore/journal", seed))
 		}
 		if d := cmp.Diff(want.Records, rec.Records, compare); d != "" {
-			t.Errorf("%s\n%s", d, faults.Replay(t.Name(), "./raftstore/journal", seed, false))
+			t.Errorf("%s\n%s", d, faults.Replay(t.Name(), "./raftstore/journal", seed))
 		}
 		if err := j.Close(); err != nil {
 			t.Fatal(err)
