@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"stellar.io/stellar/internal/testx/need"
 )
 
@@ -33,7 +35,7 @@ func TestCIRunsEachPackageOnce(t *testing.T) {
 	}
 	inCI := slices.Sorted(slices.Values(slices.Concat(plain, raced)))
 	if all := packagesOf(t, "CI=", "test-packages"); !slices.Equal(inCI, all) {
-		t.Errorf("CI runs the packages\n%q\nwant\n%q", inCI, all)
+		t.Errorf("the packages differ (-make test +CI):\n%s", cmp.Diff(all, inCI))
 	}
 }
 
@@ -47,7 +49,7 @@ func packagesOf(t *testing.T, args ...string) []string {
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", cmd, err, out)
 	}
-	packages := regexp.MustCompile(`stellar\.io/stellar/\S+`).FindAllString(string(out), -1)
+	packages := regexp.MustCompile(`stellar\.io/stellar/\w\S*`).FindAllString(string(out), -1)
 	slices.Sort(packages)
 	return slices.Compact(packages)
 }
