@@ -36,7 +36,6 @@ type journey struct {
 
 func newJourney(t *testing.T) *journey {
 	t.Helper()
-	t.Parallel()
 	need.Root(t)
 	return &journey{lab: newLab(t), t: t, machines: map[string]*node{}, values: map[string]string{}}
 }

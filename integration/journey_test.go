@@ -33,7 +33,10 @@ func TestJourneys(t *testing.T) {
 		"LAN in the range":                (*journey).lanInRange,
 		"same host name":                  (*journey).sameName,
 	} {
-		t.Run(name, func(t *testing.T) { travel(newJourney(t)) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			travel(newJourney(t))
+		})
 	}
 }
 

@@ -28,6 +28,7 @@ func (n *node) changesOnce(command string) {
 
 // TestRepeatedCommands types each command of a set-up script twice, on a server and on a machine behind a NAT.
 func TestRepeatedCommands(t *testing.T) {
+	t.Parallel()
 	j := newJourney(t)
 	server, home := j.add(nil), j.add(j.newSite(10))
 	const initialize = "cluster init --network auto --ipv6 --ipv6-prefix fd00:a::/96"
