@@ -49,12 +49,16 @@ func TestFaultRestarts(t *testing.T) {
 	ended := n.start("ends")
 	n.outlastContainerd(before, ended)
 	n.kept(before)
+	n.await(ended.Container, "bound")
 	if fresh := n.start("new"); fresh.Address == ended.Address {
 		t.Errorf("the new container has %s, which a stopped container keeps", fresh.Address)
 	}
 
 	t.Log("a task restarts")
 	for range 2 {
+		if err := n.containerd.KillTask("default", ended.Container); err != nil {
+			t.Fatal(err)
+		}
 		if e := n.await(ended.Container, "bound"); e.Address != ended.Address {
 			t.Errorf("without a task %+v, was %+v", e, ended)
 		}
@@ -65,9 +69,6 @@ func TestFaultRestarts(t *testing.T) {
 			t.Errorf("after the restart %+v, was %+v", e, ended)
 		}
 		n.reaches("b", ended.Address)
-		if err := n.containerd.KillTask("default", ended.Container); err != nil {
-			t.Fatal(err)
-		}
 	}
 	wantNoLoss(t, "restarts", lost)
 	n.checked()
