@@ -19,7 +19,7 @@ export PATH := $(if $(filter /%,$(FOUND)),$(FOUND:%/go=%):)$(PATH)
 FLAGS := -buildvcs=false -trimpath -tags=grpcnotrace
 export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(FOUND) env GOFLAGS)) $(FLAGS)))
 # The tag `release` adds all tagged tests, except those of the virtual machines (CONTRIBUTING.md).
-ALL_TIERS := -tags=grpcnotrace,release
+RELEASE_TAGS := -tags=grpcnotrace,release
 # Only the race detector needs a C compiler.
 export CGO_ENABLED := 0
 
@@ -88,7 +88,7 @@ uninstall: ## Stop the agent and remove what `make install` installed; PURGE=1: 
 
 .PHONY: reproducible
 reproducible: ## Build programs and package twice, in two places, and compare
-	$(GO) test $(ALL_TIERS) -count 1 -v -run '^TestReproducible$$' ./packaging
+	$(GO) test $(RELEASE_TAGS) -count 1 -v -run '^TestReproducible$$' ./packaging
 
 # Where the Go vulnerability database is: file:///DIR for a copy.
 VULNDB ?= https://vuln.go.dev
@@ -227,7 +227,7 @@ RELEASE_FILES = $(call tagged,release)
 # These files have tests that run on each version of containerd.
 VERSIONED_FILES = $(filter-out $(RELEASE_FILES),$(shell grep -rlE --include='*_test.go' 'range (testx[.])?Versions[(][)]' *))
 # With CI set, a skipped test fails the run.
-TEST_RELEASE = CI=true ./packaging/gotest.sh testname $(ALL_TIERS) -count 1 -timeout 2h -p 2
+TEST_RELEASE = CI=true ./packaging/gotest.sh testname $(RELEASE_TAGS) -count 1 -timeout 2h -p 2
 
 .PHONY: release-nodes release-packages release-containerd-2
 release-nodes:
@@ -244,17 +244,17 @@ RELEASE ?=
 test-kernels: ## The main job, published ports, networks apart and tunnels on Debian's kernels 5.10, 6.1 and 6.12, and on arm64, in virtual machines; RELEASE=bookworm: one of them
 	./packaging/deps.sh kernels
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/kernels/ ./cmd/stellar ./internal/testx/probe
-	CGO_ENABLED=0 $(GO) test $(ALL_TIERS),kernels -c -o bin/kernels/job ./integration
-	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/netsetup.test ./netsetup
-	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/noderules.test ./internal/linux/noderules
-	CGO_ENABLED=0 $(GO) test $(ALL_TIERS),kernels -c -o bin/kernels/tunnel.test ./routes/tunnel
+	CGO_ENABLED=0 $(GO) test $(RELEASE_TAGS),kernels -c -o bin/kernels/job ./integration
+	CGO_ENABLED=0 $(GO) test $(RELEASE_TAGS) -c -o bin/kernels/netsetup.test ./netsetup
+	CGO_ENABLED=0 $(GO) test $(RELEASE_TAGS) -c -o bin/kernels/noderules.test ./internal/linux/noderules
+	CGO_ENABLED=0 $(GO) test $(RELEASE_TAGS),kernels -c -o bin/kernels/tunnel.test ./routes/tunnel
 ifneq ($(filter arm64,$(or $(JOBS),arm64)),)
 	rm -f bin/kernels/arm64/*.deb
 	GOARCH=arm64 $(GO) build -ldflags '$(LDFLAGS)' -o bin/linux-arm64/ ./cmd/...
 	VERSION='$(VERSION)' ARCH=arm64 STELLAR=bin/kernels/stellar ./packaging/pack.sh bin/linux-arm64 bin/kernels/arm64 deb
 	GOARCH=arm64 $(GO) build -o bin/kernels/arm64/ ./internal/testx/probe
-	GOARCH=arm64 $(GO) test $(ALL_TIERS),kernels -c -o bin/kernels/arm64/job ./integration
-	GOARCH=arm64 $(GO) test $(ALL_TIERS) -c -o bin/kernels/arm64/netsetup.test ./netsetup
+	GOARCH=arm64 $(GO) test $(RELEASE_TAGS),kernels -c -o bin/kernels/arm64/job ./integration
+	GOARCH=arm64 $(GO) test $(RELEASE_TAGS) -c -o bin/kernels/arm64/netsetup.test ./netsetup
 endif
 	./packaging/kernels.sh $(RELEASE)
 
@@ -284,14 +284,14 @@ bench: ## Measure, report the goals, and fail for a missed floor; SECTION=Docker
 .PHONY: bench-targets
 bench-targets: root bench-deps ## One half of `make bench`: the BenchmarkTarget… of all packages
 	@log=$$(mktemp); trap 'rm -f "$$log"' EXIT; \
-	$(GO) test $(ALL_TIERS) -vet=off -v -p 1 -timeout 60m -run '^$$' -bench '^BenchmarkTarget' -benchtime 1x \
+	$(GO) test $(RELEASE_TAGS) -vet=off -v -p 1 -timeout 60m -run '^$$' -bench '^BenchmarkTarget' -benchtime 1x \
 		$$(grep -rl --include='*_test.go' --exclude-dir=.cache '^func BenchmarkTarget' . | xargs dirname | sort -u) | tee "$$log"; \
 	if grep -e '--- SKIP: ' "$$log" >&2; then echo "bench: these targets were skipped; the reasons are above" >&2; exit 1; fi
 
 .PHONY: bench-table
 bench-table: root bench-deps build ## The other half: a node, a cluster and its peers, in one table
 	@echo "building what is measured …" >&2
-	$(GO) test $(ALL_TIERS) -c -ldflags "-X stellar.io/stellar/integration.builtFrom=$$($(GIT) describe --always --dirty --abbrev=12 '--exclude=*' 2>/dev/null || echo unknown)" -o bin/bench ./integration
+	$(GO) test $(RELEASE_TAGS) -c -ldflags "-X stellar.io/stellar/integration.builtFrom=$$($(GIT) describe --always --dirty --abbrev=12 '--exclude=*' 2>/dev/null || echo unknown)" -o bin/bench ./integration
 	cd integration && STELLAR_BENCH_JSON='$(CURDIR)/bin/bench.json' ../bin/bench -test.run '^$$' -test.bench '^BenchmarkTable$$/^$(SECTION)$$' -test.benchtime 1x -test.timeout 2h
 	$(GO) run ./internal/testx/benchfigures compare bin/bench.json $(FIGURES)
 

@@ -147,7 +147,7 @@ func (b *node) nerd(args ...string) string {
 	b.t.Helper()
 	r := b.output(b.command("/", b.engineClient(), args...))
 	if r.code != 0 {
-		b.t.Fatalf("nerdctl %s: %v", strings.Join(args, " "), r)
+		b.t.Fatalf("%s %s: %v", filepath.Base(b.engineClient()), strings.Join(args, " "), r)
 	}
 	return r.stdout
 }

@@ -14,13 +14,15 @@ func TestExample(t *testing.T) {
 	// Each test has namespaces and processes of its own, which end with it, so all tests run in parallel.
 	t.Parallel()
 
-	// A lab is an internet to which a test adds sites and nodes. nodeOptions selects Docker, nerdctl, a configuration
-	// file or an earlier release. For nodes on one LAN that never reboot, startNode and startCluster are shorter.
+	// A lab is an internet to which a test adds sites and nodes. For nodes on one LAN that never reboot, startNode and
+	// startCluster are shorter. nodeOptions selects a configuration file, an earlier release, nerdctl or Docker.
+	// A node of nodeOptions{docker: debianDocker} runs Docker's commands with its method docker, and compose with project.
 	in := newLab(t)
 	server := in.newNode(nodeOptions{}).atPublic(1)
 	home := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 
-	// cli runs `stellar` on a node, and fails the test if the command fails. startServerAndHome has these steps too.
+	// cli runs `stellar` on a node, and fails the test if the command fails.
+	// lab.startServerAndHome forms such a pair in one call, with `--network auto`.
 	server.startAgent()
 	server.cli("cluster", "init")
 	server.awaitReady()
@@ -31,7 +33,7 @@ func TestExample(t *testing.T) {
 	server.serve("client")
 	home.serve("db")
 
-	// A test never sleeps. eventually repeats a check until it passes, and shows the agent's log if it never does.
+	// Wait for a condition instead of sleeping. eventually repeats a check until it passes, and shows the agent's log if it never does.
 	reachesDatabase := func() error {
 		address := home.await("db", "attached").Address
 		out, err := server.exec("client", "ping", "-c", "1", "-W", "1", "db")

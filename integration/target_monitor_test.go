@@ -69,7 +69,7 @@ func (m *node) uplinkBytes() float64 {
 // idlePorts is the number of forwarded ports with which BenchmarkTargetIdleTraffic measures.
 const idlePorts = 50
 
-// forwardMany forwards ports from 8000 on to a container of machine.respond, by TCP and UDP in turns.
+// forwardMany forwards ports from 8000 on to a container of node.respond, by TCP and UDP in turns.
 func (n *node) forwardMany(count int, target string) {
 	n.t.Helper()
 	for i := range count {

@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(gofmt tidy shellcheck actionlint tiers golangci)
+steps=(gofmt tidy shellcheck actionlint tags golangci)
 golangci_version=2.16.0
 actionlint_version=1.7.12
 golangci=$PWD/.cache/golangci-lint-$golangci_version/bin/golangci-lint
@@ -77,13 +77,13 @@ step_actionlint() { install_actionlint && "$actionlint" .github/workflows/*.yml;
 # compile TAGS PACKAGE... compiles packages and their tests, and links nothing.
 compile() { go list -export -test -tags="$1" "${@:2}" >/dev/null; }
 
-# Each tier of tests must compile on its own. A tag is tried only on the packages that it can change.
-step_tiers() {
-  local tiered
-  readarray -t tiered < <(repo grep -lE '^//go:build .*(faults|release)' -- '*.go' | sed -E 's|^(.*)/[^/]*$|./\1/...|' | sort -u)
-  compile grpcnotrace "${tiered[@]}" &&
-    compile grpcnotrace,faults "${tiered[@]}" &&
-    compile grpcnotrace,release "${tiered[@]}"
+# The tests of each build tag must compile on their own. A tag is tried only on the packages that it can change.
+step_tags() {
+  local tagged
+  readarray -t tagged < <(repo grep -lE '^//go:build .*(faults|release)' -- '*.go' | sed -E 's|^(.*)/[^/]*$|./\1/...|' | sort -u)
+  compile grpcnotrace "${tagged[@]}" &&
+    compile grpcnotrace,faults "${tagged[@]}" &&
+    compile grpcnotrace,release "${tagged[@]}"
 }
 
 # new_lines prints FILE:LINE for each line that was added or changed since the commit base, and FILE for each untracked file.

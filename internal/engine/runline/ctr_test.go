@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestCtr checks the text. TestRunPrintsCtr in integration runs such commands.
+// TestCtr checks the text of the commands.
 func TestCtr(t *testing.T) {
 	t.Parallel()
 	const pull, run, nginx = "sudo ctr image pull ", "\nsudo ctr run " + ours, "docker.io/library/nginx:latest"

@@ -2,7 +2,7 @@
 
 // Package chrome is the fixture of the browser tests: it starts a headless Chromium for
 // chromedp and records the console errors of each tab. The build tag keeps chromedp out of
-// the other test tiers.
+// the other tests.
 package chrome
 
 import (
