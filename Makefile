@@ -193,7 +193,8 @@ test-rest: ci-deps ## In CI: all other whole-node tests without a build tag, wit
 	@$(SIDE_BY_SIDE) rest-longest rest-others
 
 # Go starts parallel tests in no certain order. These get a process of their own, so that none of them runs alone at the end.
-LONGEST_TESTS := TestScenario TestHomelab TestReachabilityMatrix TestClusterRollingUpgrade
+# The upgrade tests are among them, because each process builds the last release once.
+LONGEST_TESTS := TestScenario TestHomelab TestReachabilityMatrix TestClusterRollingUpgrade TestUpgradeUnderTraffic
 
 .PHONY: rest-longest rest-others
 rest-longest:

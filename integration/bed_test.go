@@ -32,6 +32,9 @@ import (
 // binary is the program under test as users have it. All commands are typed to it.
 var binary string
 
+// programsDir holds the programs that the tests build, until the last test has ended.
+var programsDir string
+
 // agentBinary is the same, or with the race detector where that is asked for, for agents.
 var agentBinary = sync.OnceValues(func() (string, error) {
 	if !raceAgents() {
@@ -82,7 +85,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	binary = filepath.Join(dir, "stellar")
+	programsDir, binary = dir, filepath.Join(dir, "stellar")
 	if built := os.Getenv(testx.EnvPrograms); built != "" {
 		binary = filepath.Join(built, "stellar")
 	} else if !testx.LinkShared("stellar", binary) {

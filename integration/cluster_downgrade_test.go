@@ -11,7 +11,7 @@ import (
 func TestGoingBack(t *testing.T) {
 	t.Parallel()
 	j := newJourney(t)
-	old := nodeOptions{build: lastRelease.build(t)}
+	old := nodeOptions{build: releasedProgram(t)}
 	server, home := j.newNode(old).atPublic(1), j.newNode(nodeOptions{}).atSite(j.newSite(10), 12)
 	server.startAgent("--init")
 	server.awaitReady()
@@ -27,5 +27,5 @@ func TestGoingBack(t *testing.T) {
 	home.cli("cluster", "join", "192.0.2.1:9640", "--token-file", writeConfig(t, server.token("--replace", home.name)), "--replace", home.name)
 	home.await("app", "attached")
 	home.awaitPacket("app", proxy.Address)
-	server.wantListed(lastRelease.commit, "node", "ls")
+	server.wantListed(releaseCommit, "node", "ls")
 }

@@ -3,8 +3,6 @@ package integration
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,43 +48,6 @@ func underLoad(t *testing.T, nodes []*node) (stop func() map[string]*node) {
 		tasks.Wait()
 		return started
 	}
-}
-
-// release is an earlier commit of Stellar.
-type release struct {
-	commit string
-}
-
-// lastRelease is the commit that counts as released (CONTRIBUTING.md, "Compatibility").
-var lastRelease = release{"17c3baa8"}
-
-// releaseTags are the build tags with which the Makefile of the earlier commits built them.
-const releaseTags = "hashicorpmetrics,grpcnotrace"
-
-// build builds the release's program and returns its path. It skips the test in a checkout
-// that lacks the commit.
-func (r release) build(t testing.TB) string {
-	t.Helper()
-	need.Programs(t, "git", "tar")
-	// With an explicit directory git accepts a checkout of another user.
-	const gitDir = "--git-dir=../.git"
-	if exec.Command("git", gitDir, "cat-file", "-e", r.commit+"^{commit}").Run() != nil {
-		t.Skipf("needs release commit %s: use a git clone; in a shallow one run `git fetch --unshallow`", r.commit)
-	}
-	source := t.TempDir()
-	archive, program := filepath.Join(source, "source.tar"), filepath.Join(source, "stellar")
-	for _, args := range [][]string{
-		{"git", gitDir, "archive", "-o", archive, r.commit},
-		{"tar", "-xf", archive, "-C", source},
-		{"go", "build", "-C", source, "-buildvcs=false", "-trimpath", "-tags", releaseTags, "-ldflags", "-X main.version=" + r.commit, "-o", program, "./cmd/stellar"},
-	} {
-		cmd := exec.Command(args[0], args[1:]...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", cmd, err, out)
-		}
-	}
-	return program
 }
 
 // usePlacementAndPort records a node's compose services, and forwards a port
@@ -217,7 +178,7 @@ func TestClusterRollingUpgrade(t *testing.T) {
 	if err := buildAgent(next, "-ldflags", "-X main.version="+nextVersion); err != nil {
 		t.Fatal(err)
 	}
-	nodes := startClusterOf(t, 3, nodeOptions{build: lastRelease.build(t), awaitsElections: true})
+	nodes := startClusterOf(t, 3, nodeOptions{build: releasedProgram(t), awaitsElections: true})
 	awaitVoters(t, nodes)
 	var eps []endpoint
 	for _, n := range nodes {
@@ -250,7 +211,7 @@ func TestClusterRollingUpgrade(t *testing.T) {
 		awaitVoters(t, nodes)
 		n.eventually("node ls shows the upgrade of "+n.name, func() error {
 			out, err := nodes[0].run("node", "ls", "--linearizable")
-			if err == nil && (strings.Count(out, nextVersion) != i+1 || strings.Count(out, lastRelease.commit) != len(nodes)-i-1) {
+			if err == nil && (strings.Count(out, nextVersion) != i+1 || strings.Count(out, releaseCommit) != len(nodes)-i-1) {
 				err = fmt.Errorf("output:\n%s", out)
 			}
 			return err

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -44,12 +43,11 @@ func chosenSeeds(t *testing.T, defaults []uint64) (seeds []uint64) {
 func runScenarios(t *testing.T, generate func(seed uint64, events int) scenario.Scenario, seeds []uint64) {
 	need.Root(t)
 	need.Programs(t, "go")
-	oldRelease := sync.OnceValue(func() string { return lastRelease.build(t) })
 	var failed atomic.Bool
 	for _, seed := range seeds {
 		s, build := generate(seed, scenario.Events), ""
 		if s.Start.Old {
-			build = oldRelease()
+			build = releasedProgram(t)
 		}
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()

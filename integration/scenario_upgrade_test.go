@@ -22,7 +22,7 @@ func TestReachabilityAcrossUpgrade(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "go")
-	c := &scenarioCluster{t: t, world: scenario.Matrix(), build: lastRelease.build(t)}
+	c := &scenarioCluster{t: t, world: scenario.Matrix(), build: releasedProgram(t)}
 	now := c.startMatrix()
 	streams := keptPaths(c.world)
 	for _, paths := range streams {

@@ -20,7 +20,7 @@ import (
 func TestUpgradeUnderTraffic(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
-	in, old := newLab(t), nodeOptions{build: lastRelease.build(t)}
+	in, old := newLab(t), nodeOptions{build: releasedProgram(t)}
 	a := in.newNode(old).atPublic(1)
 	b := in.newNode(nodeOptions{docker: debianDocker, build: old.build}).atPublic(2)
 	a.startAgent()
