@@ -12,7 +12,7 @@ const Events = 10
 
 // FixedSeeds are seeds that together cover every kind of site, feature, client and event. CI runs the first SeedsInCI
 // of them.
-var FixedSeeds = []uint64{1236, 3247, 11111, 4265, 8636, 261917361, 72, 390, 22320, 1298, 2284, 272, 508, 85}
+var FixedSeeds = []uint64{1236, 3247, 11111, 4265, 8636, 261917361, 72, 390, 22320, 1298, 2284, 272, 508, 85, 412626809, 381674173}
 
 // SeedsInCI is the number of FixedSeeds that fit in CI's time limit. None of them needs the binary of an earlier
 // release.
