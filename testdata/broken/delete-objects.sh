@@ -14,6 +14,7 @@ for network in $(docker network ls -f type=custom --format '{{.Name}}' | grep -v
 done
 [ "${1-}" = server ] || exit 0
 
+stellar network set edge --discovery=false --yes
 for port in $(stellar port ls -o name); do
   stellar port rm "$port" --yes
 done
