@@ -221,7 +221,7 @@ slow-packages:
 	@$(TEST_PACKAGES) -count 1 -tags=grpcnotrace,faults $(call select,$(SLOW_FILES))
 
 .PHONY: test-release
-test-release: root deps build ## Before a release, within an hour: the tests with the tag release, and the main features on containerd 2
+test-release: root deps build ## Before a release: the tests with the tag release, and the main features on containerd 2
 	@$(SIDE_BY_SIDE) release-nodes release-packages release-containerd-2
 
 RELEASE_FILES = $(call tagged,release)

@@ -88,10 +88,8 @@ func TestMain(m *testing.M) {
 	programsDir, binary = dir, filepath.Join(dir, "stellar")
 	if built := os.Getenv(testx.EnvPrograms); built != "" {
 		binary = filepath.Join(built, "stellar")
-	} else if !testx.LinkShared("stellar", binary) {
-		if err := buildBinary(binary); err != nil {
-			log.Fatal(err)
-		}
+	} else if err := buildBinary(binary); err != nil {
+		log.Fatal(err)
 	}
 	if probe, err = testx.Build(dir, "probe", "internal/testx/probe"); err != nil {
 		log.Fatal(err)

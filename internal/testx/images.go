@@ -51,16 +51,6 @@ func Busybox() (Image, error) {
 // set, as in the virtual machines of `make test-kernels`, no Go is needed.
 const EnvPrograms = "STELLAR_TEST_PROGRAMS"
 
-// EnvSharedPrograms names a directory with stellar and probe, which the processes of several tests share.
-// Unlike with EnvPrograms, the other programs are still built.
-const EnvSharedPrograms = "STELLAR_TEST_SHARED_PROGRAMS"
-
-// LinkShared makes path a hard link of a program of EnvSharedPrograms, and reports whether that has worked.
-func LinkShared(name, path string) bool {
-	dir := os.Getenv(EnvSharedPrograms)
-	return dir != "" && os.Link(filepath.Join(dir, name), path) == nil
-}
-
 // Build makes the program of a package, given by its place in the checkout, without cgo.
 // It returns the program's path: in dir, unless it was built before.
 func Build(dir, name, pkg string) (string, error) {
@@ -72,9 +62,6 @@ func Build(dir, name, pkg string) (string, error) {
 		return "", err
 	}
 	out := filepath.Join(dir, name)
-	if LinkShared(name, out) {
-		return out, nil
-	}
 	// Go's test cache does not see the compiler read the sources. These programs import no other package of the checkout.
 	if _, err := os.ReadDir(filepath.Join(root, pkg)); err != nil {
 		return "", err

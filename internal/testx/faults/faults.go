@@ -1,5 +1,5 @@
-// Package faults is what the tests with random faults share: the variables that shape a run, its seed, and the command
-// that replays it.
+// Package faults gives the tests with random faults their environment variables and their seed. When such a test
+// fails, the package prints the command that replays the run.
 package faults
 
 import (
