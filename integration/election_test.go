@@ -11,12 +11,20 @@ import (
 // electionPatience is how long a request is repeated while the cluster has no leader.
 const electionPatience = 10 * time.Second
 
-// withLeader sends a request, and returns its error. If the node has the option awaitsElections, it repeats the request while
-// the answer is "no leader". A leader steps down when it stalls for half a second, which a busy machine can cause at any time.
-// The request that is repeated must still give the result that the test expects.
+// withLeader sends a request. If the node has the option awaitsElections, it does so by repeatWithoutLeader.
 func (n *node) withLeader(request func() error) error {
+	if !n.awaitsElections {
+		return request()
+	}
+	return n.repeatWithoutLeader(request)
+}
+
+// repeatWithoutLeader repeats a request while the answer is "no leader", and returns its last error. A leader steps down
+// when it stalls for half a second, which a busy machine can cause at any time. The request that is repeated must still
+// give the result that the test expects.
+func (n *node) repeatWithoutLeader(request func() error) error {
 	err := request()
-	for end := time.Now().Add(electionPatience); n.awaitsElections && isNoLeader(err) && time.Now().Before(end); {
+	for end := time.Now().Add(electionPatience); isNoLeader(err) && time.Now().Before(end); {
 		n.t.Logf("repeating a request to node %s: %v", n.name, err)
 		time.Sleep(500 * time.Millisecond)
 		err = request()

@@ -191,17 +191,24 @@ func (s *slowLinks) carry(to, from net.Conn) {
 }
 
 // slowDown lets what the nodes say to each other take 75 ms, ± 50 ms, each way. Linearizable reads must succeed meanwhile.
+// Such a round trip uses most of the leader's lease, so a read may have to wait for an election.
 func (b *faultCluster) slowDown(links *slowLinks) {
 	const length = 3 * time.Second
 	since, fastest := b.hist.now(), wait.Timeout
 	links.set(75*time.Millisecond, 50*time.Millisecond)
 	for end := time.Now().Add(length); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 		n := b.choose("a node")[0]
-		began := time.Now()
-		if _, err := b.api[n].Linearizable().Subnets(b.t.Context()); err != nil {
+		err := n.repeatWithoutLeader(func() error {
+			began := time.Now()
+			_, err := b.api[n].Linearizable().Subnets(b.t.Context())
+			if err == nil {
+				fastest = min(fastest, time.Since(began))
+			}
+			return err
+		})
+		if err != nil {
 			b.t.Errorf("a linearizable read on %s: %v", n.name, err)
 		}
-		fastest = min(fastest, time.Since(began))
 	}
 	b.awaitAcked("over slow links", since)
 	links.set(0, 0)

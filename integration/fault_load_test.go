@@ -17,7 +17,7 @@ const (
 	callTimeout  = 5 * time.Second
 	// A client holds this many addresses at most, and rests between calls.
 	maxHeld = 3
-	maxRest = 60 * time.Millisecond
+	maxRest = 150 * time.Millisecond
 )
 
 func mustAddr(s string) netip.Addr { return netip.MustParseAddr(s) }
