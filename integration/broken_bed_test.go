@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
@@ -362,19 +361,16 @@ func (b *brokenCluster) healthy(t *testing.T) {
 	var restless atomic.Bool
 	for _, n := range b.nodes {
 		wg.Go(func() {
-			deadline := time.Now().Add(quiet)
-			for {
-				began := time.Now()
+			err := wait.Poll(func() error {
 				found, err := b.check(n)
-				if err == nil && len(found) == 0 {
-					return
+				if err == nil && len(found) > 0 {
+					return errors.New(findingsText(found))
 				}
-				if time.Now().After(deadline) {
-					t.Errorf("%s does not come to rest: %v %v", n.name, err, findingsText(found))
-					restless.Store(true)
-					return
-				}
-				time.Sleep(max(100*time.Millisecond, time.Since(began))) // as eventually
+				return err
+			})
+			if err != nil {
+				t.Errorf("%s does not come to rest: %v", n.name, err)
+				restless.Store(true)
 			}
 		})
 	}

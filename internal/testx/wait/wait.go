@@ -25,9 +25,12 @@ func Until(t TB, what string, try func() error) {
 	}
 }
 
-// Poll calls try until it returns nil, and returns its last error after Timeout. It sleeps
-// at least as long as a try takes, so that polling leaves the processor to the code under test.
+// Poll calls try until it returns nil, and returns its last error after Timeout.
+//
+// A try often starts processes, and many tests wait at once. So each pause is a growing multiple of the time that
+// the last try took, which leaves the processors to the code under test.
 func Poll(try func() error) error {
+	const maxMultiple, maxPause = 6, 2 * time.Second
 	deadline := time.Now().Add(Timeout)
 	for attempt := 0; ; attempt++ {
 		start := time.Now()
@@ -35,7 +38,7 @@ func Poll(try func() error) error {
 		if err == nil || time.Now().After(deadline) {
 			return err
 		}
-		interval := backoff.Delay(attempt, time.Millisecond, 20*time.Millisecond)
-		time.Sleep(min(max(time.Since(start), interval), 500*time.Millisecond))
+		pause := time.Duration(min(attempt+1, maxMultiple)) * time.Since(start)
+		time.Sleep(min(max(pause, backoff.Delay(attempt, time.Millisecond, 20*time.Millisecond)), maxPause))
 	}
 }

@@ -32,3 +32,22 @@ func TestPoll(t *testing.T) {
 		})
 	}
 }
+
+func TestPollRestsAfterCostlyTries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const cost, length = 50 * time.Millisecond, 10 * time.Second
+		var busy time.Duration
+		start := time.Now()
+		Until(t, "the time has passed", func() error {
+			time.Sleep(cost)
+			busy += cost
+			if time.Since(start) < length {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		if busy > length/5 {
+			t.Errorf("the tries took %s of %s, want at most a fifth", busy, length)
+		}
+	})
+}
