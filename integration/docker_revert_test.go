@@ -173,9 +173,15 @@ func TestDockerRevertOneMachine(t *testing.T) {
 	if !strings.Contains(out, "removed") || strings.Contains(out, "stellar compose up") || strings.Contains(out, "docker connect") {
 		t.Errorf("the home machine's check must report the removal, and must not suggest reconnecting the project:\n%s", out)
 	}
-	if list := atHome.with(nil, binary, "service", "ls"); !strings.Contains(list.stdout, "app") || strings.Contains(list.stdout, "web") || list.stderr != "" {
-		t.Errorf("want only the home machine's service, and no warning: %v", list)
-	}
+	// A moment after it has left, the node has no leader any more, and each list says so.
+	const leaderless = "warning: no leader answers, so this result may be out of date\n"
+	p.home.eventually("`service ls` has only the home machine's service, and no other warning", func() error {
+		list := atHome.with(nil, binary, "service", "ls")
+		if !strings.Contains(list.stdout, "app") || strings.Contains(list.stdout, "web") || list.stderr != leaderless {
+			return errors.New(list.String())
+		}
+		return nil
+	})
 }
 
 // TestRevertAfterReset reverts a project on a machine whose agent has lost its state. An internal network must stay internal.

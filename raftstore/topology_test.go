@@ -1,12 +1,13 @@
 package raftstore
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/ipam"
 )
@@ -81,9 +82,16 @@ func testLogIsBoundedAfterFailedSnapshot(t *testing.T) {
 	b.form(1, 1)
 	n := b.nodes[0]
 	snapshots := filepath.Join(n.Store.cfg.Dir, "snapshots")
-	if err := errors.Join(os.Rename(snapshots, snapshots+".away"), os.WriteFile(snapshots, nil, 0o600)); err != nil {
+	if err := os.WriteFile(snapshots+".other", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// The store would create the directory again if it were missing for a moment.
+	exchangeWithFile := func() {
+		if err := unix.Renameat2(unix.AT_FDCWD, snapshots, unix.AT_FDCWD, snapshots+".other", unix.RENAME_EXCHANGE); err != nil {
+			t.Fatal(err)
+		}
+	}
+	exchangeWithFile()
 	for i := range 2 * most {
 		update := ipam.UpdateNode{Node: n.id, Address: n.address, Version: ipam.VersionOf(strings.Repeat("v", 1+i%2))}
 		if _, err := n.Propose(t.Context(), ipam.Envelope{Commands: []ipam.Command{update}}); err != nil {
@@ -91,9 +99,7 @@ func testLogIsBoundedAfterFailedSnapshot(t *testing.T) {
 		}
 	}
 	time.Sleep(3 * sizeLook)
-	if err := errors.Join(os.Remove(snapshots), os.Rename(snapshots+".away", snapshots)); err != nil {
-		t.Fatal(err)
-	}
+	exchangeWithFile()
 	time.Sleep(maxSnapshotPause)
 	first, err := n.log.FirstIndex()
 	if err != nil {
