@@ -76,7 +76,9 @@ func (c dockerConsole) refusesToConnect(server dockerConsole) {
 	c.types("for n in proxy a_b a-b vault; do docker network create $n; done; docker network create -o com.docker.network.bridge.enable_icc=false apart", 0)
 	c.types("serve app proxy; serve typo proxy --label stellar.io/mtu=huge", 0)
 	c.types("stellar docker connect proxy bridge", 2, "built-in")
-	c.types("DOCKER_HOST=unix://"+server.daemon.socket()+" stellar docker connect proxy", 2, "another Docker daemon")
+	for _, command := range []string{"docker connect proxy", "docker revert", "compose up -d", "run --rm " + testx.BusyboxName + " true"} {
+		c.types("DOCKER_HOST=unix://"+server.daemon.socket()+" stellar "+command, 2, "another Docker daemon", "rootless")
+	}
 	c.types("stellar docker connect proxy apart", 7, "enable_icc=false")
 	c.types("stellar docker connect a_b a-b", 7, "would both belong")
 	c.types("serve capital proxy --label Stellar.io/Network=false; serve out proxy --label stellar.io/network=no", 0)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"stellar.io/stellar/api"
@@ -131,6 +132,16 @@ func TestExitDiagnosisWithDocker(t *testing.T) {
 	}
 	home.awaitNoFindings()
 
+	t.Log("The provider's resolver ignores the exit's address.")
+	serveResolvers(t, in)
+	in.lan.Outside.Run(t, "nft", "table ip provider { chain in { type filter hook input priority 0; ip saddr 192.0.2.1 ip daddr "+hostResolver+" drop; }; }")
+	home.runNamed("asker", "--network", "connected_default", "--dns", hostResolver)
+	home.awaitFinding(cause.ExitDNS, "its resolver "+hostResolver)
+	home.docker("rm", "-f", "asker")
+	home.runNamed("asker", "--network", "connected_default", "--dns", otherResolver)
+	home.awaitAttached("asker")
+	home.awaitNoFindings()
+
 	t.Log("The exit outlives the project's network.")
 	if down := managed.compose("down"); !strings.Contains(down.stderr, "`stellar network rm managed-default`") {
 		t.Errorf("`down` does not say that the network stays: %s", down)
@@ -153,4 +164,11 @@ func TestExitDiagnosisWithDocker(t *testing.T) {
 	server.cli("network", "set", "managed-default", "--exit", "none")
 	managed.compose("up", "-d")
 	server.awaitOutput("masqueraded", "trace", "managed", recipient)
+
+	t.Log("A reset asks first, and names the network that would lose its exit.")
+	if err := home.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	reset := home.command("/", binary, append([]string{"agent", "reset", "--data-dir", home.dir + "/data", "--run-dir", home.dir + "/run"}, home.flags...)...)
+	wantOutput(t, home.output(reset), 2, "network connected-default will reach the internet from this machine's address")
 }
