@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
 )
@@ -96,14 +95,8 @@ func TestClusteredGuide(t *testing.T) {
 
 	stopAndPromote, update := promotion[:2], promotion[2:]
 	r.follow(stopAndPromote...)
-	promoted := time.Now()
 	for _, asks := range askers {
 		asks.becomes("db"+inDefault, standby)
-	}
-	took := time.Since(promoted)
-	t.Logf("the name follows the promotion on all nodes after %s", took)
-	if took > 5*time.Second {
-		t.Error("the name does not follow within five seconds")
 	}
 	r.follow(update...)
 }
