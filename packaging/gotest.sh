@@ -49,6 +49,8 @@ progress() {
 }
 exec {ticker}> >(progress)
 
+# Rarer garbage collection saves a tenth of the processor time, in the compiler and in the programs that the tests start.
+export GOGC=${GOGC:-400}
 # The race detector otherwise sleeps for a second whenever a process exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 # Debian's gotestsum predates build errors in JSON, and would hide them.
