@@ -192,15 +192,15 @@ test: test-deps ## What every change must pass: the packages' tests, and the who
 test-rest: ci-deps ## In CI: all other whole-node tests without a build tag, with nerdctl and Docker 28
 	@$(SIDE_BY_SIDE) rest-longest rest-others
 
-# Go starts parallel tests in no certain order. These get a process of their own, so that none of them runs alone at the end.
-# The upgrade tests are among them, because each process builds the last release once.
-LONGEST_TESTS := TestScenario TestHomelab TestReachabilityMatrix TestClusterRollingUpgrade TestUpgradeUnderTraffic
+# Go starts parallel tests in no certain order, and their parallel subtests last. These get a process of their own, so that
+# none of them runs alone at the end. The upgrade tests are among them, because each process builds the last release once.
+LONGEST_TESTS := TestBroken TestReachabilityMatrix TestExitNeverLeaks TestFaultDockerKeepsAddresses TestClusterRollingUpgrade TestUpgradeUnderTraffic
 
 .PHONY: rest-longest rest-others
 rest-longest:
-	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$(nproc) -run '$(call pattern_of,$(LONGEST_TESTS))' ./integration
+	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$((2 * $$(nproc))) -run '$(call pattern_of,$(LONGEST_TESTS))' ./integration
 rest-others:
-	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$((5 * $$(nproc) / 2)) -skip '$(call pattern_of,$(FEATURES) $(LONGEST_TESTS))' ./integration
+	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$((2 * $$(nproc))) -skip '$(call pattern_of,$(FEATURES) $(LONGEST_TESTS))' ./integration
 
 .PHONY: test-race
 test-race: ci-deps ## In CI: the packages that start goroutines, with the race detector; then, without it, the packages' tests with the tags faults and !race

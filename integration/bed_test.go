@@ -380,6 +380,25 @@ func (n *node) stopAgent(sig syscall.Signal) error {
 	}
 }
 
+// initCluster starts the agent, and makes it the first node of a cluster.
+func (n *node) initCluster() {
+	n.t.Helper()
+	n.startAgent()
+	n.cli("cluster", "init", "--network", "auto")
+	n.awaitReady()
+}
+
+// purge stops the agent and removes Stellar from the node, imitating the package's removal scripts. TestInstall tests
+// the real scripts.
+func (n *node) purge() {
+	n.t.Helper()
+	if err := n.stopAgent(syscall.SIGTERM); err != nil {
+		n.t.Fatal(err)
+	}
+	n.killDNS()
+	n.host.Run(n.t, binary, slices.Concat([]string{"agent", "cleanup", "--yes", "--data-dir", n.dir + "/data", "--run-dir", n.dir + "/run"}, n.flags)...)
+}
+
 // run calls the CLI; the error has its exit code and what it wrote to stderr.
 func (n *node) run(args ...string) (out string, err error) {
 	err = n.withLeader(func() (err error) {

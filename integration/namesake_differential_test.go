@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -9,17 +11,13 @@ import (
 	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestNamesakes compares a pair of generated hosts with plain Docker.
-func TestNamesakes(t *testing.T) {
-	t.Parallel()
-	runNamesakes(t, faults.Seed(t, "./integration"))
-}
-
-// runNamesakes sets up two Docker hosts apart, each with its own Traefik and with names from the same small pools. It
+// TestNamesakes sets up two Docker hosts apart, each with its own Traefik and with names from the same small pools. It
 // records what each name and each host name reaches under plain Docker. It then connects both hosts, and switches both
 // Traefiks to discovery. Every request must reach the same containers behind the same logins, also while a container
 // restarts and while the other machine is off. With an odd seed, both Traefiks have a custom default rule.
-func runNamesakes(t *testing.T, seed uint64) {
+func TestNamesakes(t *testing.T) {
+	t.Parallel()
+	seed := faults.Seed(t, "./integration")
 	r := rand.New(rand.NewPCG(seed, 0))
 	g := generateNamesakeHosts(r, seed%2 == 1)
 	defer func() {

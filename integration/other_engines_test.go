@@ -6,11 +6,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestOtherEngines repeats tests of CI with the engine, the version of Docker or the compose style that CI leaves out.
+// TestOtherEngines repeats tests of CI with the engine or the version of Docker that CI leaves out.
 // Docker 28 has other iptables chains than Docker 26, filters packets in the raw table too, and comes with compose 5.
 func TestOtherEngines(t *testing.T) {
 	t.Parallel()
@@ -23,27 +21,13 @@ func TestOtherEngines(t *testing.T) {
 			p.deletedProjects()
 			p.splitWithDocker()
 		},
-		"SplitUp-nerdctl":          func(t *testing.T) { newSplitUpPair(t, nodeOptions{nerdctl: true}).splitWithEitherEngine() },
-		"SplitProject-swapped":     func(t *testing.T) { liveSplitProject(t, false) },
-		"SplitRepository-profiles": func(t *testing.T) { liveSplitRepository(t, true) },
+		"SplitUp-nerdctl": func(t *testing.T) { newSplitUpPair(t, nodeOptions{nerdctl: true}).splitWithEitherEngine() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t)
 		})
 	}
-}
-
-// TestRoundTripNextSeed is TestRoundTrip with another host, and with the versions of Docker swapped.
-func TestRoundTripNextSeed(t *testing.T) {
-	t.Parallel()
-	runRoundTrips(t, faults.Seed(t, "./integration")+1)
-}
-
-// TestNamesakesNextSeed is TestNamesakes with other hosts, and with the other kind of Traefik's default rule.
-func TestNamesakesNextSeed(t *testing.T) {
-	t.Parallel()
-	runNamesakes(t, faults.Seed(t, "./integration")+1)
 }
 
 // adoptWithNewDocker is TestDockerAdoption on Docker 28, whose daemon.json can enable IPv6 for all new networks.

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -16,17 +18,13 @@ import (
 	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestRoundTrip takes a generated Docker host into Stellar and back, in three ways.
-func TestRoundTrip(t *testing.T) {
-	t.Parallel()
-	runRoundTrips(t, faults.Seed(t, "./integration"))
-}
-
-// runRoundTrips generates a Docker host from the seed for each of these subtests:
+// TestRoundTrip takes a generated Docker host into Stellar and back, in each of these subtests:
 //   - "compare" migrates the host with `stellar compose up` and back, and looks for unexpected changes.
 //   - "kill" interrupts each step of `stellar docker revert` by killing a process.
 //   - "connect" connects and disconnects all networks, with the other version of Docker.
-func runRoundTrips(t *testing.T, seed uint64) {
+func TestRoundTrip(t *testing.T) {
+	t.Parallel()
+	seed := faults.Seed(t, "./integration")
 	hasNewDocker := dockerOfSeed(seed) == newDocker
 	t.Run("compare", func(t *testing.T) {
 		t.Parallel()
@@ -127,13 +125,6 @@ func (h *homelabTrip) moveIn() {
 	h.checkClosedToLAN(h.endpointsOf("by-hand")[0]) // This call also checks that `stellar check` has no findings.
 }
 
-func (b *node) initCluster() {
-	b.t.Helper()
-	b.startAgent()
-	b.cli("cluster", "init", "--network", "auto")
-	b.awaitReady()
-}
-
 func (b *node) awaitHealthChecks() {
 	b.eventually("each health check has a result", func() error {
 		if names := b.docker("ps", "--filter", "health=starting", "--format", "{{.Names}}"); names != "" {
@@ -167,17 +158,6 @@ func (h *homelabTrip) moveOut() {
 func (b *node) revert() composeResult {
 	b.t.Helper()
 	return b.stellarDocker("revert")
-}
-
-// purge stops the agent and removes Stellar from the node, imitating the package's removal scripts. TestInstall tests
-// the real scripts.
-func (n *node) purge() {
-	n.t.Helper()
-	if err := n.stopAgent(syscall.SIGTERM); err != nil {
-		n.t.Fatal(err)
-	}
-	n.killDNS()
-	n.host.Run(n.t, binary, slices.Concat([]string{"agent", "cleanup", "--yes", "--data-dir", n.dir + "/data", "--run-dir", n.dir + "/run"}, n.flags)...)
 }
 
 // compare checks the host's current settings and behavior against the snapshots from before Stellar. Any difference

@@ -28,7 +28,7 @@ services:
 // nerdctl. The other machine uses Docker and is behind a NAT.
 func TestServiceStates(t *testing.T) {
 	t.Parallel()
-	cloud, home := startMixedPair(t, true)
+	cloud, home := startMixedPair(t)
 	cloud.write("compose.yaml", serviceStatesFile)
 	home.write("compose.yaml", serviceStatesFile)
 	home.compose("up", "-d", "app", "job")

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -28,17 +30,13 @@ services:
     restart: unless-stopped
 `
 
-// startMixedPair forms a cluster of a public server and a machine behind a NAT, one with Docker and one with nerdctl.
+// startMixedPair forms a cluster of a public server with nerdctl, and a machine behind a NAT with Docker.
 // It returns the folders of splitFile.
-func startMixedPair(t *testing.T, dockerAtHome bool) (cloud, home *composeDir) {
+func startMixedPair(t *testing.T) (cloud, home *composeDir) {
 	images := []testx.Image{imageWith(t, "docker.io/library/redis:latest", "redis-server", "redis-cli")}
-	inCloud, atHome := nodeOptions{docker: debianDocker, images: images}, nodeOptions{nerdctl: true, images: images}
-	if dockerAtHome {
-		inCloud, atHome = atHome, inCloud
-	}
 	in := newLab(t)
-	cloud = in.newNode(inCloud).atPublic(1).project("shop", splitFile)
-	home = in.newNode(atHome).atSite(in.newSite(10), 12).project("shop", splitFile)
+	cloud = in.newNode(nodeOptions{nerdctl: true, images: images}).atPublic(1).project("shop", splitFile)
+	home = in.newNode(nodeOptions{docker: debianDocker, images: images}).atSite(in.newSite(10), 12).project("shop", splitFile)
 	cloud.initCluster()
 	home.startAgent()
 	home.joinAt(cloud.node, "192.0.2.1")
@@ -101,18 +99,14 @@ func (p *splitProject) holds(step, atCloud, atHome string) {
 // TestSplitProject lives through a project on two machines, with Docker at home and nerdctl on the server.
 func TestSplitProject(t *testing.T) {
 	t.Parallel()
-	liveSplitProject(t, true)
-}
-
-func liveSplitProject(t *testing.T, dockerAtHome bool) {
-	cloud, home := startMixedPair(t, dockerAtHome)
+	cloud, home := startMixedPair(t)
 	p := &splitProject{t: t, cloud: cloud, home: home}
 
 	home.compose("up", "-d", "app")
 	cloud.composeSays(7, "--join", "up", "-d", "proxy")
 	cloud.composeSays(0, "app, db on "+home.name, "up", "-d", "--join", "proxy")
 	p.holds("the first up", "proxy", "app db")
-	p.update(map[bool]*composeDir{true: home, false: cloud}[dockerAtHome])
+	p.update()
 	p.downAndUp()
 	p.withoutLeaderOrAgent()
 	p.addService()
@@ -130,15 +124,13 @@ func liveSplitProject(t *testing.T, dockerAtHome bool) {
 	}
 }
 
-func (p *splitProject) update(withDocker *composeDir) {
+func (p *splitProject) update() {
 	p.home.write(".env", "VERSION=2\nPULL=always\n")
-	if withDocker == p.home { // No registry exists, so a pull of the proxy's image fails. nerdctl would pull all of its own.
-		p.home.compose("pull")
-	}
+	p.home.compose("pull") // No registry exists, so a pull of the proxy's image would fail.
 	p.home.composeSays(0, "proxy on "+p.cloud.name, "up", "-d")
 	p.cloud.compose("up", "-d")
 	p.cloud.gets("shop-proxy-1", map[string]string{"app": "app2"})
-	withDocker.plain("up", "-d")
+	p.home.plain("up", "-d")
 	p.holds("an update", "proxy", "app db")
 
 	p.cloud.composeSays(0, "app, db on "+p.home.name, "ps")

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -52,7 +54,12 @@ type splitRepository struct {
 // reach the real database or get an error. It must never reach an empty copy of the database.
 func TestSplitRepository(t *testing.T) {
 	t.Parallel()
-	liveSplitRepository(t, false)
+	for name, byProfiles := range map[string]bool{"override": false, "profiles": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			liveSplitRepository(t, byProfiles)
+		})
+	}
 }
 
 // liveSplitRepository assigns the services to the machines by compose profiles, or else by Stellar's override file.
