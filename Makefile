@@ -221,22 +221,25 @@ slow-packages:
 	@$(TEST_PACKAGES) -count 1 -tags=grpcnotrace,faults $(call select,$(SLOW_FILES))
 
 .PHONY: test-release
-test-release: root deps build ## Before a release: the tests with the tag release, and the main features on containerd 2
+test-release: root deps build ## Before a release: the tests with the tag release, and those of containerd's events on containerd 2
 	@$(SIDE_BY_SIDE) release-nodes release-packages release-containerd-2
 
 RELEASE_FILES = $(call tagged,release)
 # These files have tests that run on each version of containerd.
 VERSIONED_FILES = $(filter-out $(RELEASE_FILES),$(shell grep -rlE --include='*_test.go' 'range (testx[.])?Versions[(][)]' *))
+# These tests of CI also depend on containerd's events, its restarts, or the files that it gives to containers.
+CONTAINERD_TESTS := TestByHand TestAgentKilled TestFaultRestarts TestNames TestServices TestComposeWithDocker
 # With CI set, a skipped test fails the run.
 TEST_RELEASE = CI=true ./packaging/gotest.sh testname $(RELEASE_TAGS) -count 1 -timeout 2h -p 2
 
 .PHONY: release-nodes release-packages release-containerd-2
 release-nodes:
 	@$(TEST_RELEASE) $(call select,$(filter integration/%,$(RELEASE_FILES)))
+# TestReproducible compiles everything without a cache, and has a target of its own.
 release-packages:
-	@$(TEST_RELEASE) $(call select,$(filter-out integration/%,$(RELEASE_FILES)))
+	@$(TEST_RELEASE) -skip '^TestReproducible$$' $(call select,$(filter-out integration/%,$(RELEASE_FILES)))
 release-containerd-2:
-	@STELLAR_TEST_CONTAINERD=2 $(TEST_RELEASE) $(call select,$(VERSIONED_FILES),$(FEATURES))
+	@STELLAR_TEST_CONTAINERD=2 $(TEST_RELEASE) $(call select,$(VERSIONED_FILES),$(CONTAINERD_TESTS))
 
 # Which of Debian's releases the kernels are from: bullseye, bookworm, trixie; none is all.
 RELEASE ?=

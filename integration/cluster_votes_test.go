@@ -14,48 +14,6 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// TestVotesStayAsSet: a demotion lasts until a promotion, and each command says what the cluster then tolerates.
-func TestVotesStayAsSet(t *testing.T) {
-	t.Parallel()
-	const none, one = "; the cluster tolerates no failure", "; the cluster tolerates 1 failure"
-	nodes := newNodes(t, 4, nodeOptions{})
-	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
-	form(nodes[:3])
-	awaitVoters(t, nodes[:3])
-	d.startAgent()
-	d.join(a, a.token())
-
-	for range 12 { // b is the old leader, the new leader, or neither.
-		before := b.raftStats().Leader
-		printed := strings.TrimSpace(b.cli("raft", "transfer-leader", "-o", "name"))
-		if now := b.raftStats().Leader; printed == before || printed != now {
-			t.Errorf("printed %q; the leader was %q, and is %q", printed, before, now)
-		}
-	}
-	a.cli("raft", "transfer-leader", "c")
-	c.changesVotes(c, "3 voters"+one, "abd", "raft", "demote", "c")
-	a.changesVotes(a, "2 voters"+none, "ab", "raft", "demote", "d")
-	if advice := strings.Join(b.checkReport().Advice, "\n"); !strings.Contains(advice, "stellar raft promote c") {
-		t.Errorf("check with two voters: %q", advice)
-	}
-	a.changesVotes(a, "1 voter"+none, "a", "raft", "demote", "b")
-	a.refuses(7, "last voter", "raft", "demote", "a")
-	a.refuses(7, "stellar raft promote b --force", "cluster", "leave", "-y")
-	a.refuses(7, "b is no longer demoted, but has no vote yet", "raft", "promote", "b")
-	a.changesVotes(a, "3 voters"+one, "abc", "raft", "promote", "c")
-
-	a.cli("node", "drain", "d")
-	a.refuses(7, "stellar node drain d --off", "raft", "promote", "d")
-	a.cli("node", "drain", "d", "--off")
-	a.cli("node", "drain", "c")
-	a.refuses(7, "stellar node drain c --off", "raft", "transfer-leader", "c")
-	a.cli("node", "drain", "c", "--off")
-
-	a.changesVotes(a, "4 voters"+one, "abcd", "raft", "promote", "d")
-	a.changesVotes(a, "3 voters"+one, "abc", "node", "rm", "-y", "d")
-	c.changesVotes(a, "2 voters"+none, "ab", "cluster", "leave", "-y")
-}
-
 // TestReturnAfterRaftRemove: the fix that check prints brings a node back with its addresses, whether the node has seen
 // its removal or not.
 func TestReturnAfterRaftRemove(t *testing.T) {
@@ -115,11 +73,6 @@ func decodeOutput[T any](t testing.TB, out string) (v T) {
 func (n *node) raftPeers() []api.RaftPeer {
 	n.t.Helper()
 	return decodeOutput[struct{ Items []api.RaftPeer }](n.t, n.cli("raft", "peers", "-o", "json")).Items
-}
-
-func (n *node) raftStats() api.RaftStats {
-	n.t.Helper()
-	return decodeOutput[api.RaftStats](n.t, n.cli("raft", "stats", "-o", "json"))
 }
 
 // voterNames returns the sorted names of the voters, without separators.

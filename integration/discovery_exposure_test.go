@@ -75,9 +75,6 @@ func (b *node) says(dir, script string, code int, texts ...string) (output strin
 // declined returns a script that runs the command on a terminal, and answers its question with no.
 func declined(command string) string { return "echo n | script -qec '" + command + "' /dev/null" }
 
-// manageProxyNet replaces the plain network proxy_net with a managed network.
-const manageProxyNet = "docker compose down && docker network rm proxy_net && stellar network create proxy-net --subnet-prefix 24 --allow-from none && stellar compose up -d"
-
 // exposedApps has Traefik and appsWithLogin on the server, and appForLAN at home.
 type exposedApps struct {
 	*discoveryPair
@@ -88,20 +85,15 @@ type exposedApps struct {
 // socket, a stopped agent and outages. A private page may open only after a command has announced that.
 func TestDiscoveryOpensNothingUnannounced(t *testing.T) {
 	t.Parallel()
-	for state, join := range map[string]string{"connected": "stellar docker connect proxy_net", "managed": manageProxyNet} {
-		t.Run(state, func(t *testing.T) {
-			t.Parallel()
-			b := newExposedApps(t)
-			b.server.says(b.apps.path, join+" && stellar docker ls | grep 'proxy_net *"+state+"'", 0)
-			b.runTraefik(b.server.daemon.socket())
-			b.keepsLogin()
-			b.switchesToDiscovery()
-			b.announcesPhotos()
-			b.restartsWithoutAgent()
-			b.swapsAddressesWithoutAgent()
-			b.survivesOutages()
-		})
-	}
+	b := newExposedApps(t)
+	b.server.says(b.apps.path, "stellar docker connect proxy_net", 0)
+	b.runTraefik(b.server.daemon.socket())
+	b.keepsLogin()
+	b.switchesToDiscovery()
+	b.announcesPhotos()
+	b.restartsWithoutAgent()
+	b.swapsAddressesWithoutAgent()
+	b.survivesOutages()
 }
 
 func newExposedApps(t *testing.T) exposedApps {

@@ -19,9 +19,9 @@ type proxiedDocker struct {
 	proxy dockerProxy
 }
 
-func newProxiedDocker(t *testing.T, packages string) *proxiedDocker {
+func newProxiedDocker(t *testing.T) *proxiedDocker {
 	b := &proxiedDocker{}
-	b.node = newLab(t).newNode(nodeOptions{docker: packages, prepareDocker: b.proxy.serve}).atPublic(1)
+	b.node = newLab(t).newNode(nodeOptions{docker: debianDocker, prepareDocker: b.proxy.serve}).atPublic(1)
 	b.initCluster()
 	return b
 }
@@ -29,14 +29,8 @@ func newProxiedDocker(t *testing.T, packages string) *proxiedDocker {
 // TestDockerAdoption covers the ways in which the first `stellar compose` could harm a running project.
 func TestDockerAdoption(t *testing.T) {
 	t.Parallel()
-	b := newProxiedDocker(t, debianDocker)
+	b := newProxiedDocker(t)
 	wantOutput(t, b.checkWithoutDockerd(), 0) // Docker is merely installed.
-	b.doesNoHarm()
-	b.runsDeployScript()
-	b.checkFailsWithoutDockerd()
-}
-
-func (b *proxiedDocker) doesNoHarm() {
 	b.downKeepsExternalNetwork()
 	b.sudoKeepsMounts()
 	b.sudoWarnsOfNewMount()
@@ -44,6 +38,8 @@ func (b *proxiedDocker) doesNoHarm() {
 	b.hangupChangesNothing()
 	b.newSettingsNeedConsent()
 	b.keepsDenyRule()
+	b.runsDeployScript()
+	b.checkFailsWithoutDockerd()
 }
 
 // wantOutput checks a command's exit code, and that it has printed each text.

@@ -103,11 +103,7 @@ func (h *machinePair) openPortsAsListed(shells map[string]*firewalls) {
 // address to a new container. The port must not lead to that new container.
 func TestForwardedPortWithDockerNetworks(t *testing.T) {
 	t.Parallel()
-	forwardedPortWithDockerNetworks(t, debianDocker)
-}
-
-func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
-	h := newMachinePair(t, nodeOptions{docker: packages, images: []testx.Image{testx.MustProbe(t)}})
+	h := newMachinePair(t, nodeOptions{docker: debianDocker, images: []testx.Image{testx.MustProbe(t)}})
 	server, home, client := h.server, h.home, h.in.newVisitor(77)
 	server.cli("network", "create", "proxy", "--docker")
 	for _, b := range []*node{server, home} {

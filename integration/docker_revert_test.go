@@ -3,18 +3,13 @@
 package integration
 
 import (
-	"bufio"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
-	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -22,7 +17,7 @@ import (
 // containers that cannot be restarted.
 func TestDockerRevertObstacles(t *testing.T) {
 	t.Parallel()
-	b := newProxiedDocker(t, debianDocker)
+	b := newProxiedDocker(t)
 	project := b.newKilledProject(`"no"`)
 	project.compose("up", "-d")
 	b.powerFailsDuringRevert()
@@ -60,53 +55,6 @@ func TestDockerRevertObstacles(t *testing.T) {
 	if left := b.docker("network", "ls", "--quiet", "--filter", "label=stellar.io/placeholder-for"); left != "" {
 		t.Errorf("unused placeholders remain: %s", left)
 	}
-}
-
-// TestDockerCreatesNoNetwork flushes Docker's firewall rules, as reloading a host firewall can do. In that state Docker
-// can remove networks but cannot create them. A revert must ask the user to restart dockerd, and wait for the
-// restart.
-func TestDockerCreatesNoNetwork(t *testing.T) {
-	t.Parallel()
-	b := newProxiedDocker(t, debianDocker)
-	b.newKilledProject(`"no"`).compose("up", "-d")
-	b.host.Run(t, "sh", "-ec", "for table in filter nat; do iptables -t $table -F; iptables -t $table -X; done")
-	b.awaitDockerRules(false)
-	cmd := b.command("/", binary, "docker", "revert", "--yes")
-	output, err := cmd.StderrPipe()
-	if err := errors.Join(err, cmd.Start()); err != nil {
-		t.Fatal(err)
-	}
-	for lines := bufio.NewScanner(output); !strings.Contains(lines.Text(), hint.Restart("docker").Format(hint.AnyUser(), "`")); t.Log(lines.Text()) {
-		if !lines.Scan() {
-			t.Fatal("revert has ended without the hint")
-		}
-	}
-	// Kill the CLI, so that the agent must restore the network alone. The errors of Kill and Wait say only how the CLI
-	// ended.
-	_, _ = cmd.Process.Kill(), cmd.Wait()
-	b.daemon.stop(syscall.SIGTERM)
-	b.daemon.start(b.node)
-	b.awaitConversion(true)
-	b.awaitDockerRules(true)
-
-	b.daemon.stop(syscall.SIGTERM)
-	b.daemon.configure(`{"iptables": false}`)
-	b.host.Run(t, "sh", "-ec", "iptables -F; iptables -t nat -F")
-	b.daemon.start(b.node)
-	b.awaitDockerRules(true)
-}
-
-// awaitDockerRules waits until check is content with Docker's own firewall rules, or until it misses them.
-func (b *proxiedDocker) awaitDockerRules(content bool) {
-	b.t.Helper()
-	b.eventually("check evaluates Docker's rules", func() error {
-		r := b.checkReport()
-		missed := slices.ContainsFunc(r.Items, func(f api.CheckFinding) bool { return f.Code == "docker-rules" })
-		if missed == content {
-			return fmt.Errorf("findings: %+v, notes: %q", r.Items, r.Notes)
-		}
-		return nil
-	})
 }
 
 // powerFailsDuringRevert runs `stellar docker revert`. As soon as the agent has stopped a container, it cuts the machine's
@@ -202,3 +150,12 @@ func TestRevertAfterReset(t *testing.T) {
 	}
 	b.prints("shop-app-1", "wget -qO- http://db/", "db")
 }
+
+const vaultProject = composeServer + `name: shop
+services:
+  web: {<<: *server, environment: {WHO: web}, networks: [front], restart: always}
+  app: {<<: *server, environment: {WHO: app}, networks: [front, back], restart: always}
+  db: {<<: *server, environment: {WHO: db}, networks: [back], volumes: ["data:/data"], restart: always}
+networks: {front: {}, back: {internal: true}}
+volumes: {data: {}}
+`

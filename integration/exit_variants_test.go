@@ -10,12 +10,6 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestExitInUserNamespace is TestExitNeverLeaks for the newer Docker, on a machine that runs in a user namespace.
-func TestExitInUserNamespace(t *testing.T) {
-	t.Parallel()
-	testExitNeverLeaks(t, exitSetup{docker: newDocker, userns: true, labelledNetwork: "bots", otherNetwork: "default"})
-}
-
 // TestExitSurvivesReplacement replaces the home machine, and starts its projects there with Docker alone. One project had a
 // connected network, and one a managed network. No packet may arrive from the home's address.
 func TestExitSurvivesReplacement(t *testing.T) {

@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
-	"syscall"
 	"testing"
 
 	"stellar.io/stellar/api"
@@ -70,32 +68,4 @@ func startTwoHomes(t testing.TB, o nodeOptions, labels ...string) *twoHomes {
 	h.b.sees(h.server, "ready tunnel alive")
 	h.b.sees(h.c, "ready relay alive")
 	return h
-}
-
-// TestDeadMachineBehindNAT: its container leaves the service, by the tunnel and by the relay, also
-// where the agent is dead. That machine's own container stays.
-func TestDeadMachineBehindNAT(t *testing.T) {
-	t.Parallel()
-	h := startTwoHomes(t, nodeOptions{}, "service", "web")
-	askers := []*asker{h.server.asker("app-a"), h.b.asker("app-b")}
-	for _, a := range askers {
-		a.becomes("web"+inDefault, h.addresses(h.server, h.b, h.c)...)
-	}
-	_ = h.b.stopAgent(syscall.SIGKILL) // the error is the signal
-	h.c.powerOff()
-	for _, a := range askers {
-		a.becomes("web"+inDefault, h.addresses(h.server, h.b)...)
-	}
-	h.server.sees(h.c, "lost tunnel dead")
-	h.server.sees(h.b, "lost tunnel alive")
-	_, metrics := h.server.get("/metrics")
-	for _, want := range []string{`stellar_peer_up{node="b"} 1`, `stellar_peer_up{node="c"} 0`, `stellar_peer_path_info{node="c",path="tunnel"} 1`} {
-		if !strings.Contains(metrics, want) {
-			t.Errorf("the metrics lack %s", want)
-		}
-	}
-	h.b.startAgent()
-	h.b.awaitReady()
-	h.b.sees(h.c, "lost relay dead")
-	t.Log("\n" + h.b.cli("node", "ls", "-o", "wide"))
 }

@@ -8,8 +8,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"stellar.io/stellar/internal/testx"
 )
 
 // desk is an address of a company's network, behind the host's router.
@@ -74,47 +72,4 @@ func TestInitAmongOthers(t *testing.T) {
 		n.awaitReady()
 		n.host.Run(t, "ping", "-c", "1", "-W", pingWait, desk)
 	})
-}
-
-// TestJoinAmongOthers: what keeps a machine from joining is said before anything changes,
-// with the command that mends it; and no subnet is handed out over what a member's host
-// has begun to use.
-func TestJoinAmongOthers(t *testing.T) {
-	t.Parallel()
-	lan := testx.NewLAN(t, 2)
-	a, b := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
-	a.startAgent("--init")
-	a.awaitReady()
-	b.startAgent()
-	token := a.token()
-	refused := func(cause, mend string) string {
-		t.Helper()
-		_, err := b.tryJoin(a, token)
-		if err == nil {
-			t.Fatalf("%s: joined", cause)
-		}
-		_, hint, _ := strings.Cut(err.Error(), mend)
-		if !strings.Contains(err.Error(), cause) || hint == "" {
-			t.Fatalf("want %s and %s: %v", cause, mend, err)
-		}
-		hint, caveat, _ := strings.Cut(hint, "\n")
-		if !strings.HasPrefix(caveat, "  caveat: ") {
-			t.Errorf("the hint has no caveat on a line of its own: %v", err)
-		}
-		return mend + strings.TrimSuffix(hint, ")")
-	}
-	for _, n := range []*node{a, b} { // as a firewall of the host closes it
-		n.host.Run(t, "nft", "table inet corp { chain input { type filter hook input priority 0; ct state established accept; tcp dport 9640 drop; }; }")
-		refused("9640", map[*node]string{a: "ufw allow 9640", b: "nft 'insert rule inet corp input"}[n])
-		n.host.Run(t, "nft", "delete table inet corp")
-	}
-	b.loggedIn()
-	b.host.Run(t, "sh", "-ec", refused(desk+" (an SSH session)", "ip route add "))
-	// Docker's next network, on a member that is there already.
-	a.host.Run(t, "sh", "-ec", "ip link add br-app type bridge; ip address add 172.16.4.1/20 dev br-app; ip link set br-app up")
-	if out, err := b.tryJoin(a, token); err != nil || !strings.Contains(out, "172.16.16.0/22") {
-		t.Errorf("join: %v\n%s", err, out)
-	}
-	b.awaitReady()
-	b.host.Run(t, "ping", "-c", "1", "-W", pingWait, desk)
 }

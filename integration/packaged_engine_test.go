@@ -4,11 +4,15 @@ package integration
 
 import (
 	"fmt"
+	"net"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/miekg/dns"
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
@@ -143,4 +147,26 @@ func (b *packagedEngine) restartAgent() {
 	}
 	b.startAgent()
 	b.awaitReady()
+}
+
+// officeResolver serves at an address of ns. It knows nas.office.test and wiki.team.test.
+func officeResolver(t *testing.T, ns *testx.NetNS, at string, nas net.IP) {
+	t.Helper()
+	var c net.PacketConn
+	if err := ns.Do(func() (err error) { c, err = net.ListenPacket("udp4", at); return err }); err != nil {
+		t.Fatal(err)
+	}
+	s := &dns.Server{PacketConn: c, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, m *dns.Msg) {
+		r, q := new(dns.Msg).SetReply(m), m.Question[0]
+		r.RecursionAvailable = true
+		if q.Name != "nas.office.test." && q.Name != "wiki.team.test." {
+			r.Rcode = dns.RcodeNameError
+		} else if q.Qtype == dns.TypeA {
+			r.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: nas}}
+		}
+		_ = w.WriteMsg(r)
+	})}
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = s.ActivateAndServe() }) // ends with the socket
+	t.Cleanup(func() { _ = c.Close(); serving.Wait() })
 }

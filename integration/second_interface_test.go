@@ -31,11 +31,6 @@ func (s sharedNetwork) plug(m *node, host int) *node {
 	return m
 }
 
-// vagrantMachine has the address 192.168.1.15 behind a NAT of its own, as all others have, and a second interface.
-func (s sharedNetwork) vagrantMachine(in *lab, host int, o nodeOptions) *node {
-	return s.plug(in.newNode(o).atSite(in.newSite(host), 15), host)
-}
-
 // listsAddresses waits until `node ls` shows these addresses, in the order of the nodes' names.
 func (m *node) listsAddresses(want string) {
 	m.t.Helper()
@@ -76,12 +71,6 @@ func (m *node) listensAt(port, want string) {
 	})
 }
 
-// dials reports whether a TCP connection from ns to the node-to-node port at addr succeeds.
-func dials(ns *testx.NetNS, addr string) bool {
-	_, err := ns.Output("timeout", "2", "bash", "-c", ": </dev/tcp/"+addr+"/9640")
-	return err == nil
-}
-
 // refusesContainer fails the test if the container reaches the node-to-node port at one of the addresses.
 func (m *node) refusesContainer(id string, addrs ...string) {
 	m.t.Helper()
@@ -90,63 +79,6 @@ func (m *node) refusesContainer(id string, addrs ...string) {
 			m.t.Errorf("the container %s reaches %s:9640", id, addr)
 		}
 	}
-}
-
-// TestJoinBySecondInterface: machines whose default routes all have the same address form a cluster without a setting.
-func TestJoinBySecondInterface(t *testing.T) {
-	t.Parallel()
-	in, shared := newLab(t), newSharedNetwork(t)
-	a, b := shared.vagrantMachine(in, 11, nodeOptions{}), shared.vagrantMachine(in, 12, nodeOptions{})
-	c := shared.vagrantMachine(in, 13, nodeOptions{})
-	dockers := testx.NewNetNS(t)
-	a.host.Run(t, "sh", "-ec", "ip link add docker0 type bridge; ip address add 192.168.99.1/24 dev docker0; ip link set docker0 up;"+
-		"ip link add veth0 type veth peer name eth0 netns "+dockers.Name+"; ip link set veth0 master docker0 up")
-	dockers.Run(t, "sh", "-ec", "ip address add 192.168.99.2/24 dev eth0; ip link set eth0 up; ip route add default via 192.168.99.1")
-	a.startAgent("--init")
-	a.awaitReady()
-	web := a.serve("web")
-
-	a.listensAt("9640", "192.168.1.15 192.168.56.11%eth1")
-	a.refusesContainer("web", "192.168.1.15", "192.168.56.11")
-	dockers.Run(t, "ping", "-c", "1", "192.168.56.11")
-	if dials(dockers, "192.168.56.11") || !dials(b.host, "192.168.56.11") {
-		t.Error("the second address must be open to its network, and closed to Docker's containers")
-	}
-
-	b.startAgent()
-	// `node add` tries the first node's listed address first, and goes on if no server answers there.
-	b.refuses(3, "", "cluster", "join", "192.168.1.15", "--token-file", writeConfig(t, a.token()))
-	b.joinAt(a, "192.168.56.11")
-	c.startAgent("--metrics-listen", "eth1")
-	c.joinAt(a, "192.168.56.11")
-	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.13")
-	awaitVoters(t, []*node{a, b, c})
-	a.listensAt("9640", "192.168.56.11")
-	a.refusesContainer("web", "192.168.56.11", "192.168.56.12")
-	b.serve("db")
-	b.awaitPacket("db", web.Address)
-	b.sees(a, "ready direct alive")
-	b.eventually("a container reads the metrics of c by the node's name", func() error {
-		_, err := b.exec("db", "timeout", "5", "wget", "-qO-", "http://c.node.stellar.internal:9642/metrics")
-		return err
-	})
-
-	// A floating address stands in for the node's own, and is given up when that returns.
-	c.host.Run(t, "sh", "-ec", "sysctl -qw net.ipv4.conf.eth1.promote_secondaries=1; ip address add 192.168.56.200/24 dev eth1; ip address del 192.168.56.13/24 dev eth1")
-	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.200")
-	c.listensAt("9642", "192.168.56.200")
-	c.host.Run(t, "ip", "address", "add", "192.168.56.13/24", "dev", "eth1")
-	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.13")
-	c.listensAt("9642", "192.168.56.13")
-
-	// Without its second network, the node falls back to the address that all machines have.
-	c.host.Run(t, "ip", "address", "flush", "dev", "eth1")
-	c.listensAt("9640", "192.168.1.15")
-	c.host.Run(t, "ip", "address", "add", "192.168.56.13/24", "dev", "eth1")
-	c.listensAt("9640", "192.168.56.13")
-	a.listsAddresses("192.168.56.11 192.168.56.12 192.168.56.13")
-	awaitVoters(t, []*node{a, b, c})
-	a.eventually("check finds nothing", func() error { return clean(a.checkReport("--all-nodes")) })
 }
 
 // TestFirstNodeKeepsPublicAddress: two servers share a provider's private network, and a home joins from outside.

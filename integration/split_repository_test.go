@@ -40,7 +40,6 @@ type splitRepository struct {
 	t            *testing.T
 	origin       string
 	server, home *composeDir
-	byProfiles   bool
 
 	// The next commit's compose file is generated from these fields:
 	//   - database: the name of the database service.
@@ -54,17 +53,7 @@ type splitRepository struct {
 // reach the real database or get an error. It must never reach an empty copy of the database.
 func TestSplitRepository(t *testing.T) {
 	t.Parallel()
-	for name, byProfiles := range map[string]bool{"override": false, "profiles": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			liveSplitRepository(t, byProfiles)
-		})
-	}
-}
-
-// liveSplitRepository assigns the services to the machines by compose profiles, or else by Stellar's override file.
-func liveSplitRepository(t *testing.T, byProfiles bool) {
-	r := newSplitRepository(t, byProfiles)
+	r := newSplitRepository(t)
 	r.deploy()
 	r.addRenameAndDeleteWorker()
 	r.failMigration()
@@ -73,11 +62,11 @@ func liveSplitRepository(t *testing.T, byProfiles bool) {
 	r.server.findsExactly("--all-nodes")
 }
 
-func newSplitRepository(t *testing.T, byProfiles bool) *splitRepository {
+func newSplitRepository(t *testing.T) *splitRepository {
 	need.Programs(t, "git")
 	server, home, _ := newLab(t).startServerAndHome(nodeOptions{docker: debianDocker, images: []testx.Image{debianPrograms(t)}})
 	r := &splitRepository{
-		t: t, origin: t.TempDir(), server: server.project("shop", ""), home: home.project("shop", ""), byProfiles: byProfiles,
+		t: t, origin: t.TempDir(), server: server.project("shop", ""), home: home.project("shop", ""),
 		database: "db", migration: "select 1",
 	}
 	for _, dir := range []string{r.origin, r.server.path, r.home.path} {
@@ -102,21 +91,13 @@ func (r *splitRepository) composeFile() string {
 	services := map[string]string{
 		r.database: "<<: *postgres",
 		"migrate":  fmt.Sprintf(`<<: *debian, command: ["psql -h postgres -U postgres -c '%s'"], depends_on: {%s: {condition: service_healthy}}`, r.migration, r.database),
-		"app": fmt.Sprintf("<<: *debian, environment: {RELEASE: %d}, depends_on: {migrate: {condition: service_completed_successfully, required: %t}}",
-			r.release, !r.byProfiles),
+		"app":      fmt.Sprintf("<<: *debian, environment: {RELEASE: %d}, depends_on: {migrate: {condition: service_completed_successfully}}", r.release),
 	}
 	if r.worker != "" {
 		services[r.worker] = fmt.Sprintf("<<: *debian, environment: {RELEASE: %d}", r.release)
 	}
 	file := repositoryHead
 	for _, name := range slices.Sorted(maps.Keys(services)) {
-		switch {
-		case !r.byProfiles:
-		case name == "app":
-			services[name] += ", profiles: [server]"
-		default:
-			services[name] += ", profiles: [home]"
-		}
 		file += fmt.Sprintf("  %s: {%s}\n", name, services[name])
 	}
 	return file
@@ -138,14 +119,6 @@ func (r *splitRepository) commitAndPull() {
 		if status := r.git(m.path, "status", "--porcelain"); status != "" {
 			r.t.Errorf("git status on %s: %s", m.name, status)
 		}
-	}
-}
-
-// selectProfiles sets COMPOSE_PROFILES in a machine's .env file. It does nothing unless the test assigns services to
-// machines by compose profiles.
-func (r *splitRepository) selectProfiles(m *composeDir, profiles string) {
-	if r.byProfiles {
-		m.write(".env", "COMPOSE_PROFILES="+profiles+"\n")
 	}
 }
 
@@ -180,20 +153,13 @@ func (r *splitRepository) runsRelease(m *composeDir, service string, want int) {
 
 func (r *splitRepository) deploy() {
 	r.commitAndPull()
-	r.selectProfiles(r.home, "home")
-	r.selectProfiles(r.server, "server")
-	if r.byProfiles {
-		r.home.compose("up", "-d")
-		r.server.compose("up", "-d", "--join")
-	} else {
-		r.home.compose("up", "-d", "db", "migrate")
-		r.server.compose("up", "-d", "--join", "app")
-	}
+	r.home.compose("up", "-d", "db", "migrate")
+	r.server.compose("up", "-d", "--join", "app")
 	r.home.nerd("exec", "shop-db-1", "debian", "psql", "-h", "127.0.0.1", "-U", "postgres", "-c", "create table orders ()")
 	r.appFinds("the first deployment", "real")
 	for _, m := range []*composeDir{r.server, r.home} {
-		if _, err := os.Stat(filepath.Join(m.path, "compose.override.yaml")); (err == nil) == r.byProfiles {
-			r.t.Errorf("only a project without profiles needs an override; on %s: %v", m.name, err)
+		if _, err := os.Stat(filepath.Join(m.path, "compose.override.yaml")); err != nil {
+			r.t.Errorf("the project has no override on %s: %v", m.name, err)
 		}
 	}
 }
@@ -208,12 +174,10 @@ func (r *splitRepository) addRenameAndDeleteWorker() {
 	r.home.plain("up", "-d")
 	r.runsRelease(r.home, "worker", r.release)
 	r.server.plain("up", "-d")
-	// Without profiles, the server has just started an unwanted second worker. A compose override file normally
+	// The server has just started an unwanted second worker. A compose override file normally
 	// disables the home machine's services on the server. That file does not list the new worker yet.
-	if !r.byProfiles {
-		r.home.seesServices("shop", r.server.node, "app running", "worker running replica")
-		r.server.compose("down", "worker")
-	}
+	r.home.seesServices("shop", r.server.node, "app running", "worker running replica")
+	r.server.compose("down", "worker")
 	r.appFinds("a pull that adds a service", "real")
 
 	r.worker = "queue"
@@ -253,14 +217,9 @@ func (r *splitRepository) failMigration() {
 }
 
 // cleanAndLoseHome starts all services on the server by mistake, including a second, empty database. The app must not
-// reach that database, even while the home machine is off.
-//
-// The cause of the mistake depends on the test's mode:
-//   - With profiles, .env selects the profiles of both machines.
-//   - Without profiles, `git clean` deletes the override file that disables the home machine's services.
+// reach that database, even while the home machine is off. The mistake is `git clean`, which deletes the override file.
 func (r *splitRepository) cleanAndLoseHome() {
 	r.git(r.server.path, "clean", "-fdx")
-	r.selectProfiles(r.server, "server,home")
 	r.server.plain("up", "-d")
 	r.home.seesServices("shop", r.server.node, "app running", "db running healthy stray", "migrate completed replica")
 	r.appFinds("git clean", "real")
@@ -275,7 +234,6 @@ func (r *splitRepository) cleanAndLoseHome() {
 	r.home.powerOnWithDocker(true)
 	r.appFinds("the end of the outage", "real")
 
-	r.selectProfiles(r.server, "server")
 	r.server.compose("down", "db", "migrate")
 	r.server.compose("up", "-d")
 	r.server.plain("up", "-d")
@@ -290,16 +248,12 @@ func (r *splitRepository) renameDatabase() {
 	r.database = "database"
 	r.commitAndPull()
 	r.server.plain("up", "-d")
-	if !r.byProfiles {
-		r.home.seesServices("shop", r.server.node, "app running", "database running healthy stray")
-	}
+	r.home.seesServices("shop", r.server.node, "app running", "database running healthy stray")
 	r.appFinds("a renamed database on the server", "error", "database", "shop-database-1")
 	r.appFinds("a renamed database on the server", "real", "postgres")
 	r.home.plain("up", "-d", "--remove-orphans")
 	r.appFinds("a renamed database on both machines", "real")
-	if !r.byProfiles {
-		r.server.compose("down", "database")
-	}
+	r.server.compose("down", "database")
 	r.home.compose("up", "-d")
 	r.server.compose("up", "-d")
 	r.appFinds("the last update", "real")

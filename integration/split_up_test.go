@@ -44,32 +44,21 @@ func (d *composeDir) followsFix(finding string) {
 	wantOutput(d.t, d.typed("cd /; "+strings.TrimPrefix(strings.Split(rest, "\n")[1], "  fix: ")), 0)
 }
 
-func newSplitUpPair(t *testing.T, o nodeOptions) *machinePair {
-	need.Programs(t, "git", "script")
-	return newMachinePair(t, o)
-}
-
-// TestSplitUp checks what `stellar compose` and `stellar check` do for projects on two machines with Docker.
+// TestSplitUp checks what `stellar compose` and `stellar check` do for projects on two machines with Docker. The cases share
+// the cluster, each with a compose project of its own.
 func TestSplitUp(t *testing.T) {
 	t.Parallel()
-	newSplitUpPair(t, nodeOptions{docker: debianDocker}).splitWithDocker()
-}
-
-// splitWithDocker runs cases that share the cluster, each with a compose project of its own.
-func (b *machinePair) splitWithDocker() {
+	need.Programs(t, "git", "script")
+	b := newMachinePair(t, nodeOptions{docker: debianDocker})
 	server, home := b.externalNetworkElsewhere()
 	b.overrideIsRepaired(server, home)
 	b.networkEdit()
 	b.plainHalf()
 	b.fixedAddress()
-	b.splitWithEitherEngine()
-	b.strayCopy(server, home)
-}
-
-func (b *machinePair) splitWithEitherEngine() {
 	b.failedMigration()
 	b.sharedVolumeAndPulls()
 	b.profiles()
+	b.strayCopy(server, home)
 }
 
 const proxiedFile = `networks: {proxy: {external: true}}

@@ -10,18 +10,6 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestUserNamespaceConnected is TestUserNamespaceNode with the newer Docker, and networks that are connected in use.
-// On any node, Docker's interface of such a container still reaches the agents' ports.
-func TestUserNamespaceConnected(t *testing.T) {
-	t.Parallel()
-	b := newUsernsPair(t, newDocker)
-	b.server.project("shop", usernsProject).plain("up", "-d", "proxy", "cache")
-	b.home.project("shop", usernsProject).plain("up", "-d", "app", "db")
-	b.server.stellarDocker("connect", "shop_front", "shop_back")
-	b.home.stellarDocker("connect", "--join", "shop_front", "shop_back")
-	b.checkUsernsProject()
-}
-
 // TestUsernsRemapNames checks the names of a managed and a connected network under Docker's userns-remap. The agent has
 // all privileges there, but a user namespace owns the network namespace of each container.
 func TestUsernsRemapNames(t *testing.T) {

@@ -4,11 +4,16 @@ package integration
 
 import (
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/chromedp/chromedp"
+
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/chrome"
 )
 
 const webLive = `document.getElementById("link").dataset.state === "live" && document.querySelector(".figures")`
@@ -105,4 +110,44 @@ func (p webTab) followsStop(e endpoint) {
 	p.shows("tbody tr", e.Container+", bound")
 	p.shows("tr.details", "State, bound, "+e.Address)
 	p.Until(quiet, "the details have no interface", "!"+webSays(e.HostIfname))
+}
+
+// webTab is the page of one machine.
+type webTab struct {
+	*chrome.Page
+	node *node
+}
+
+func openWeb(m *node) webTab {
+	m.t.Helper()
+	url := strings.TrimSpace(m.host.Run(m.t, binary, "web", "--config", writeConfig(m.t, webConfig), "--data-dir", filepath.Join(m.dir, "data")))
+	p := chrome.Start(m.t, m.host, url).Page(m.t)
+	p.Scheme("light")
+	chrome.Run(p, chromedp.Navigate(url))
+	p.Until(quiet, "the page is live", webLive)
+	return webTab{p, m}
+}
+
+func (p webTab) open(view string) {
+	p.Eval(fmt.Sprintf(`location.hash = "#/%s"`, view), nil)
+	p.Until(quiet, view+" is open", fmt.Sprintf(`document.querySelector("nav [aria-current]").hash === "#/%s"`, view))
+}
+
+// shows waits until, for each of want, one element that matches selector has all its words.
+// Commas separate the words.
+func (p webTab) shows(selector string, want ...string) {
+	p.node.t.Helper()
+	p.node.eventually("the page shows "+strings.Join(want, "; "), func() error {
+		var texts []string
+		p.Eval(fmt.Sprintf(`[...document.querySelectorAll(%q)].map((e) => e.innerText)`, selector), &texts)
+		for _, words := range want {
+			hasAll := func(text string) bool {
+				return !slices.ContainsFunc(strings.Split(words, ", "), func(word string) bool { return !strings.Contains(text, word) })
+			}
+			if !slices.ContainsFunc(texts, hasAll) {
+				return fmt.Errorf("no %s has %q: %q", selector, words, texts)
+			}
+		}
+		return nil
+	})
 }

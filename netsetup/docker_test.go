@@ -18,7 +18,7 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// The tests here make the links that Docker would. TestDockerNetworks in package integration has the real one.
+// The tests here make the links that Docker would. TestReachabilityMatrix in package integration has the real one.
 
 var (
 	mesh       = NetworkSpec{Name: "mesh", Prefix: netip.MustParsePrefix("172.31.192.0/20"), Subnet: netip.MustParsePrefix("172.31.192.0/24"), NoGuests: true}

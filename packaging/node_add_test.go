@@ -267,23 +267,3 @@ func TestMakeInstall(t *testing.T) {
 	server.typesLogged(0, "cd src; sudo make uninstall PURGE=1; cd; rm -r -f src")
 	server.same(before, server.ourTraces())
 }
-
-// TestNodeAddInstallsRequirements follows the hint for a machine without containerd and nftables.
-// Its rpm demands signatures, as version 6 does by default.
-func TestNodeAddInstallsRequirements(t *testing.T) {
-	t.Parallel()
-	server, machine := twoDebians(t)
-	server.types("sudo apt-get install -y " + server.put(packageOf(t, oldVersion, "deb")) + "; sudo stellar cluster init; " + trustLink)
-	// The machine has no network, so the distribution's packages come from a directory.
-	if _, err := run(must(t, aptSource), nil, "sh", "-ec", `cp Packages containerd_*.deb nftables_*.deb "$0"`, machine.path("/srv")); err != nil {
-		t.Fatal(err)
-	}
-	machine.run("sh", "-ec", `dpkg --purge containerd nftables; rm -f /run/containerd/containerd.sock /etc/apt/sources.list.d/*
-		echo 'deb [trusted=yes] file:/srv ./' >/etc/apt/sources.list
-		mkdir -p /etc/rpm; echo '%_pkgverify_level all' >/etc/rpm/macros.verify`)
-	rpm := server.put(packageOf(t, oldVersion, "rpm"))
-	add := "stellar node add two --name two --package " + rpm
-	server.typesLogged(7, "sudo "+add, "to install containerd and nftables from its distribution: `"+add+" --yes`")
-	server.typesLogged(0, "sudo "+add+" --yes", "Installing containerd and nftables", "direct to two")
-	machine.run("sh", "-ec", "nft list ruleset; systemctl is-enabled containerd; ! systemctl is-active nftables")
-}

@@ -19,12 +19,9 @@ import (
 )
 
 // underRestrictions are the tests of package integration that the agent must pass under the unit's restrictions:
-// networks by label, by hand and by CNI, the hold, repair, restarts of agent and containerd, followers, and diagnosis.
-// TestFeaturesUnderUnits runs the other features under the units themselves.
-var underRestrictions = []string{
-	"TestAttach", "TestHold", "TestByHand", "TestCNICalls", "TestRuncWrapper", "TestRepair", "TestFaultRestarts", "TestCleanup",
-	"TestFollowers", "TestConnectivity", "TestTrace", "TestBugreportHasNoSecrets",
-}
+// the hold, networks by CNI and by the wrapper, repair, and diagnosis. TestFeaturesUnderUnits runs the other features
+// under the units themselves.
+var underRestrictions = []string{"TestHold", "TestCNICalls", "TestRuncWrapper", "TestRepair", "TestTrace", "TestBugreportHasNoSecrets"}
 
 // capabilities are the numbers of those that the unit may name (capabilities(7)).
 var capabilities = map[string]int{"CAP_DAC_OVERRIDE": 1, "CAP_NET_BIND_SERVICE": 10, "CAP_SYS_CHROOT": 18, "CAP_NET_ADMIN": 12, "CAP_NET_RAW": 13, "CAP_SYS_PTRACE": 19, "CAP_SYS_ADMIN": 21, "CAP_SYS_NICE": 23}

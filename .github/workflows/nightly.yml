@@ -22,6 +22,7 @@ jobs:
       matrix:
         part:
           - test-release
+          - reproducible
           - test-fresh SUITE=bookworm
           - test-fresh SUITE=trixie
     steps:

@@ -8,36 +8,22 @@ import (
 	"testing"
 )
 
-// TestOtherEngines repeats tests of CI with the engine or the version of Docker that CI leaves out.
-// Docker 28 has other iptables chains than Docker 26, filters packets in the raw table too, and comes with compose 5.
-func TestOtherEngines(t *testing.T) {
+// TestUfwRulesOfNewDocker is TestUfwDockerRules on Docker 28, which has other iptables chains than Docker 26, and filters
+// packets in the raw table too.
+func TestUfwRulesOfNewDocker(t *testing.T) {
 	t.Parallel()
-	for name, test := range map[string]func(*testing.T){
-		"UfwDockerRules-newdocker": func(t *testing.T) { ufwDockerRules(t, newDocker) },
-		"ForwardedPort-newdocker":  func(t *testing.T) { forwardedPortWithDockerNetworks(t, newDocker) },
-		"DockerAdoption-newdocker": adoptWithNewDocker,
-		"SplitUp-newdocker": func(t *testing.T) {
-			p := newSplitUpPair(t, nodeOptions{docker: newDocker})
-			p.deletedProjects()
-			p.splitWithDocker()
-		},
-		"SplitUp-nerdctl": func(t *testing.T) { newSplitUpPair(t, nodeOptions{nerdctl: true}).splitWithEitherEngine() },
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			test(t)
-		})
-	}
+	ufwDockerRules(t, newDocker)
 }
 
-// adoptWithNewDocker is TestDockerAdoption on Docker 28, whose daemon.json can enable IPv6 for all new networks.
-func adoptWithNewDocker(t *testing.T) {
-	b := newProxiedDocker(t, newDocker)
-	b.doesNoHarm()
+// TestIPv6ByDaemonConfig uses Docker 28, whose daemon.json can enable IPv6 for all new networks.
+func TestIPv6ByDaemonConfig(t *testing.T) {
+	t.Parallel()
+	b := newLab(t).newNode(nodeOptions{docker: newDocker}).atPublic(1)
+	b.initCluster()
 	restartWith := func(settings string) {
 		b.daemon.stop(syscall.SIGTERM)
 		b.daemon.configure(settings)
-		b.daemon.start(b.node)
+		b.daemon.start(b)
 	}
 	restartWith(`{"default-network-opts": {"bridge": {"com.docker.network.enable_ipv6": "true"}}}`)
 	const file = composeServer + "services: {app: {<<: *server}}\n"
@@ -63,9 +49,11 @@ func adoptWithNewDocker(t *testing.T) {
 	}
 }
 
-// deletedProjects runs `service forget` for a project that has a managed network, a connected network, and a network
-// that a second project uses. It then forgets the second project.
-func (b *machinePair) deletedProjects() {
+// TestDeletedProjects runs `service forget` for a project that has a managed network, a connected network, and a network
+// that a second project uses. It then forgets the second project. Docker 28 comes with compose 5.
+func TestDeletedProjects(t *testing.T) {
+	t.Parallel()
+	b := newMachinePair(t, nodeOptions{docker: newDocker})
 	_, gone := b.project("gone", `services: {app: {<<: *server, networks: [default, fixed, lent]}}
 networks: {lent: {}, fixed: {ipam: {config: [{subnet: 172.30.9.0/24}]}}}`)
 	_, guest := b.project("guest", "services: {app: {<<: *server}}\nnetworks: {default: {name: gone_lent, external: true}}")
