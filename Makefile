@@ -158,6 +158,7 @@ TEST_NODES = ./packaging/gotest.sh testname
 # Outside CI, Go's test cache keeps the results of `make test`: see internal/testx/need. ALL=1 repeats all tests.
 UNCACHED = $(if $(CI)$(filter-out 0,$(ALL)),-count 1)
 SIDE_BY_SIDE = $(MAKE) --no-print-directory --keep-going --jobs 2
+IN_TURN = $(MAKE) --no-print-directory --keep-going --jobs 1
 
 .PHONY: test-deps
 test-deps: root
@@ -169,7 +170,7 @@ ci-deps: root
 
 # What a target does not install, its tests must not use, even where it happens to be present.
 test-packages test-nodes: export STELLAR_TEST_PACKAGED_ONLY := 1
-test-packages test-nodes rest-longest rest-others race-packages slow-packages: export STELLAR_TEST_NO_CONTAINERD_2 := 1
+test-packages test-nodes rest-under-load rest-broken rest-others race-packages slow-packages: export STELLAR_TEST_NO_CONTAINERD_2 := 1
 
 .PHONY: test-packages
 test-packages: root ## One half of `make test`: each package's own tests
@@ -190,21 +191,25 @@ test: test-deps ## What every change must pass: the packages' tests, and the who
 
 .PHONY: test-rest
 test-rest: ci-deps ## In CI: all other whole-node tests without a build tag, with nerdctl and Docker 28
-	@$(SIDE_BY_SIDE) rest-longest rest-others
+	@$(IN_TURN) rest-under-load rest-side-by-side
 
-# Go starts parallel tests in no certain order, and their parallel subtests last. These get a process of their own, so that
-# none of them runs alone at the end. The upgrade tests are among them, because each process builds the last release once.
-LONGEST_TESTS := TestBroken TestReachabilityMatrix TestExitNeverLeaks TestFaultDockerKeepsAddresses TestClusterRollingUpgrade TestUpgradeUnderTraffic
+# These tests generate load for as long as they run, so other tests beside them would multiply their processor time.
+LOAD_TESTS := TestExitNeverLeaks TestFaultDisks TestFaultKills TestFaultPartitions TestFaultTiming
 
-.PHONY: rest-longest rest-others
-rest-longest:
-	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$((2 * $$(nproc))) -run '$(call pattern_of,$(LONGEST_TESTS))' ./integration
+# Go starts parallel subtests after all other tests. TestBroken has a process of its own, so that it does not run alone at the end.
+.PHONY: rest-under-load rest-side-by-side rest-broken rest-others
+rest-under-load:
+	@$(TEST_NODES) -count 1 -parallel $$(nproc) -run '$(call pattern_of,$(LOAD_TESTS))' ./integration
+rest-side-by-side:
+	@$(SIDE_BY_SIDE) rest-broken rest-others
+rest-broken:
+	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$(($$(nproc) + 1)) -run '^TestBroken$$' ./integration
 rest-others:
-	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$((2 * $$(nproc))) -skip '$(call pattern_of,$(FEATURES) $(LONGEST_TESTS))' ./integration
+	@$(TEST_NODES) -count 1 -timeout 1h -parallel $$((2 * $$(nproc))) -skip '$(call pattern_of,$(FEATURES) $(LOAD_TESTS) TestBroken)' ./integration
 
 .PHONY: test-race
 test-race: ci-deps ## In CI: the packages that start goroutines, with the race detector; then, without it, the packages' tests with the tags faults and !race
-	@$(MAKE) --no-print-directory --keep-going --jobs 1 race-packages slow-packages
+	@$(IN_TURN) race-packages slow-packages
 
 # The race detector would be too slow for the tests in these files.
 SLOW_FILES = $(filter-out integration/%,$(call tagged,faults || release) $(call tagged,!race))
@@ -283,7 +288,7 @@ FIGURES := testdata/bench/last.json
 
 .PHONY: bench
 bench: ## Measure, report the goals, and fail for a missed floor; SECTION=Docker: that part of the table alone
-	@$(MAKE) --no-print-directory --keep-going --jobs 1 bench-table $(if $(filter file,$(origin SECTION)),bench-targets)
+	@$(IN_TURN) bench-table $(if $(filter file,$(origin SECTION)),bench-targets)
 
 .PHONY: bench-targets
 bench-targets: root bench-deps ## One half of `make bench`: the BenchmarkTarget… of all packages

@@ -80,3 +80,8 @@ func (b *node) projectNetworks(project string) (names []string) {
 	slices.Sort(names)
 	return names
 }
+
+// typed runs a shell command line in the project's directory, with stellar in the PATH.
+func (d *composeDir) typed(line string) composeResult {
+	return d.outputAgreeing(d.command(d.path, "sh", "-ec", `PATH=$0:$PATH; `+line, filepath.Dir(binary)))
+}

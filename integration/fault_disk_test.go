@@ -93,6 +93,7 @@ func (n *node) reason(check string) (reason string) {
 // TestFaultDisks lets the disks of three voters hang, stall, fill up and fail under load, and cuts their power. Only a
 // power cut restarts an agent.
 func TestFaultDisks(t *testing.T) {
+	t.Parallel()
 	b := startDisks(t, 3)
 	b.load()
 	t.Logf("the leader's disk hangs, and another node leads after %s", b.hangLeader())

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -5,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/testx/need"
@@ -261,23 +262,4 @@ func (j *journey) sameName() {
 	j.knows, j.values["NAME"] = "another name", "second"
 	j.arrives(b, joinServer)
 	j.works(a, b)
-}
-
-// TestCommandWaitsForStart: a command that is typed as soon as the agent's process runs succeeds.
-func TestCommandWaitsForStart(t *testing.T) {
-	t.Parallel()
-	need.Root(t)
-	n := startNode(t, nodeOptions{noAgent: true})
-	for _, flags := range [][]string{{"--init"}, nil} {
-		n.launch(flags...)
-		n.eventually("the process runs", func() error {
-			_, err := os.Stat(filepath.Join(n.dir, "run", "stellar.sock.running"))
-			return err
-		})
-		n.cli("cluster", "token", "create", "--timeout", quiet.String())
-		if err := n.stopAgent(syscall.SIGTERM); err != nil {
-			t.Fatal(err)
-		}
-	}
-	n.refuses(3, "no agent at", "node", "ls")
 }

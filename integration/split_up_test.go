@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -11,11 +13,6 @@ import (
 
 	"stellar.io/stellar/internal/testx/need"
 )
-
-// typed runs a shell command line in the project's directory, with stellar in the PATH.
-func (d *composeDir) typed(line string) composeResult {
-	return d.outputAgreeing(d.command(d.path, "sh", "-ec", `PATH=$0:$PATH; `+line, filepath.Dir(binary)))
-}
 
 // declines runs `stellar compose` on a terminal, and answers "n" to its confirmation prompt.
 func (d *composeDir) declines(args string) composeResult {

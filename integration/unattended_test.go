@@ -3,10 +3,13 @@ package integration
 import (
 	"errors"
 	"net"
+	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -58,4 +61,23 @@ func TestRestartIsNoStop(t *testing.T) {
 	expect("READY=1", "after a reset")
 	m.systemctl("stop")
 	expect("STOPPING=1", "after SIGTERM")
+}
+
+// TestCommandWaitsForStart: a command that is typed as soon as the agent's process runs succeeds.
+func TestCommandWaitsForStart(t *testing.T) {
+	t.Parallel()
+	need.Root(t)
+	n := startNode(t, nodeOptions{noAgent: true})
+	for _, flags := range [][]string{{"--init"}, nil} {
+		n.launch(flags...)
+		n.eventually("the process runs", func() error {
+			_, err := os.Stat(filepath.Join(n.dir, "run", "stellar.sock.running"))
+			return err
+		})
+		n.cli("cluster", "token", "create", "--timeout", quiet.String())
+		if err := n.stopAgent(syscall.SIGTERM); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.refuses(3, "no agent at", "node", "ls")
 }
