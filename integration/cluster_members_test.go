@@ -123,7 +123,7 @@ func TestClusterRemoval(t *testing.T) {
 	awaitVoters(t, rest)
 }
 
-// subnetOf is what n's list of nodes says of a node.
+// subnetOf returns a node's subnet in the default network, as n's replica has it.
 func (n *node) subnetOf(name string) (subnet string) {
 	n.t.Helper()
 	for s, holder := range n.subnets() {

@@ -13,18 +13,18 @@ import (
 	"stellar.io/stellar/api/client"
 )
 
-// subnets returns who has each subnet that somebody has, as n's replica says.
+// subnets returns the holder and the state of each used subnet of the default network, as n's replica has them.
 func (n *node) subnets() map[string]string {
 	n.t.Helper()
 	var list struct {
-		Items []struct{ Subnet, Node, State string }
+		Items []struct{ Network, Subnet, Node, State string }
 	}
 	if err := json.Unmarshal([]byte(n.cli("ipam", "ls", "-o", "json")), &list); err != nil {
 		n.t.Fatal(err)
 	}
 	out := map[string]string{}
 	for _, s := range list.Items {
-		if s.State != "free" {
+		if s.Network == "default" && s.State != "free" {
 			out[s.Subnet] = s.Node + " " + s.State
 		}
 	}
