@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
@@ -84,4 +85,23 @@ func (b *node) projectNetworks(project string) (names []string) {
 // typed runs a shell command line in the project's directory, with stellar in the PATH.
 func (d *composeDir) typed(line string) composeResult {
 	return d.outputAgreeing(d.command(d.path, "sh", "-ec", `PATH=$0:$PATH; `+line, filepath.Dir(binary)))
+}
+
+// wantOutput checks a command's exit code, and that it has printed each text.
+func wantOutput(t testing.TB, r composeResult, code int, texts ...string) {
+	t.Helper()
+	matches := r.code == code
+	for _, text := range texts {
+		matches = matches && strings.Contains(r.stdout+r.stderr, text)
+	}
+	if !matches {
+		t.Fatalf("want exit code %d and %q, got %v", code, texts, r)
+	}
+}
+
+// with runs a program in the project's directory, with env added to its environment.
+func (d *composeDir) with(env []string, program string, args ...string) composeResult {
+	cmd := d.command(d.path, program, args...)
+	cmd.Env = append(cmd.Env, env...)
+	return d.outputAgreeing(cmd)
 }

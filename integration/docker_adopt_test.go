@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -40,25 +42,6 @@ func TestDockerAdoption(t *testing.T) {
 	b.keepsDenyRule()
 	b.runsDeployScript()
 	b.checkFailsWithoutDockerd()
-}
-
-// wantOutput checks a command's exit code, and that it has printed each text.
-func wantOutput(t testing.TB, r composeResult, code int, texts ...string) {
-	t.Helper()
-	matches := r.code == code
-	for _, text := range texts {
-		matches = matches && strings.Contains(r.stdout+r.stderr, text)
-	}
-	if !matches {
-		t.Fatalf("want exit code %d and %q, got %v", code, texts, r)
-	}
-}
-
-// with runs a program in the project's directory, with env added to its environment.
-func (d *composeDir) with(env []string, program string, args ...string) composeResult {
-	cmd := d.command(d.path, program, args...)
-	cmd.Env = append(cmd.Env, env...)
-	return d.outputAgreeing(cmd)
 }
 
 func (b *proxiedDocker) downKeepsExternalNetwork() {
