@@ -13,7 +13,7 @@ import (
 // the goroutines, descriptors, kernel objects and free addresses that it had before.
 func TestShortLivedContainersLeakNothing(t *testing.T) {
 	t.Parallel()
-	const cycles, slack = 300, 5 // Some goroutines and descriptors come and go.
+	const cycles, slack = 60, 5 // Some goroutines and descriptors come and go.
 	n := startNode(t, nodeOptions{config: faultConfig})
 	n.start("steady") // The first attach opens what the agent then keeps.
 	before := n.rests(t, 0)

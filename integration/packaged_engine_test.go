@@ -5,6 +5,7 @@ package integration
 import (
 	"fmt"
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -45,7 +46,7 @@ func newPackagedEngine(t *testing.T, engine string) *packagedEngine {
 
 	lan := testx.NewLAN(t, 2)
 	a := newNode(t, lan, 0, nodeOptions{through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}})
-	a.folders = dir
+	a.folders, a.env = dir, append(os.Environ(), a.addressEnv())
 	b := &packagedEngine{node: a, peer: newNode(t, lan, 1, nodeOptions{}), client: "/usr/bin/" + engine}
 	officeResolver(t, lan.Outside, "192.0.2.254:53", []byte{192, 0, 2, 254})
 	a.background(lan.Outside, probe, "respond", "nas", "80")
