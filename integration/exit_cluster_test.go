@@ -98,23 +98,15 @@ type exitCluster struct {
 	projects map[string]*composeDir // The key is the sender's name.
 }
 
-// exitSetup selects a variant of the home machine.
-type exitSetup struct {
-	docker          string
-	userns          bool
-	rpFilter        int
-	labelledNetwork string // The labelled container of this network gets the exit.
-	otherNetwork    string // The labelled container of this network does not.
-}
-
-func newExitCluster(t *testing.T, setup exitSetup) *exitCluster {
+// newExitCluster starts the cluster and its senders. rpFilter is the home machine's net.ipv4.conf.all.rp_filter.
+func newExitCluster(t *testing.T, rpFilter int) *exitCluster {
 	in := newLab(t)
 	b := &exitCluster{t: t, in: in, site: in.newSite(10), projects: map[string]*composeDir{}}
 	b.server = in.newNode(nodeOptions{}).atPublic(1)
 	// Docker 26 needs both settings to masquerade IPv6.
 	withIPv6 := func(d *dockerd) { d.configure(`{"experimental": true, "ip6tables": true}`) }
-	b.home = b.placeAtHome(in.newNode(nodeOptions{docker: setup.docker, prepareDocker: withIPv6, userns: setup.userns, images: []testx.Image{testx.MustProbe(t)}}))
-	b.home.host.Run(t, "sysctl", "-qw", fmt.Sprint("net.ipv4.conf.all.rp_filter=", setup.rpFilter))
+	b.home = b.placeAtHome(in.newNode(nodeOptions{docker: debianDocker, prepareDocker: withIPv6, images: []testx.Image{testx.MustProbe(t)}}))
+	b.home.host.Run(t, "sysctl", "-qw", fmt.Sprint("net.ipv4.conf.all.rp_filter=", rpFilter))
 	b.addBystanders()
 
 	b.server.startAgent()
@@ -126,9 +118,9 @@ func newExitCluster(t *testing.T, setup exitSetup) *exitCluster {
 
 	connected := sender{name: "connected", network: "connected-default", port: 9000, published: 8000, docker: true, ipv6: true}
 	managed := sender{name: "managed", network: "managed-default", port: 9010, published: 8001, docker: true}
-	labelled := sender{name: "labelled", network: setup.labelledNetwork, port: 9020, published: 8002, ipv6: true}
+	labelled := sender{name: "labelled", network: "default", port: 9020, published: 8002, ipv6: true}
 	plain := sender{name: "plain", port: 9030, published: 8003, docker: true, ipv6: true, control: true}
-	other := sender{name: "other", network: setup.otherNetwork, port: 9040, published: 8004, ipv6: true, control: true}
+	other := sender{name: "other", network: "bots", port: 9040, published: 8004, ipv6: true, control: true}
 	b.routed, b.others = []sender{connected, managed, labelled}, []sender{plain, other}
 
 	b.project(connected).plain("up", "-d")

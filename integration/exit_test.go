@@ -21,16 +21,13 @@ import (
 )
 
 // TestExitNeverLeaks proves promise C10 of docs/reliability.md.
-func TestExitNeverLeaks(t *testing.T) {
-	t.Parallel()
-	testExitNeverLeaks(t, exitSetup{docker: debianDocker, rpFilter: 1, labelledNetwork: "default", otherNetwork: "bots"})
-}
-
-// testExitNeverLeaks gives an exit to a connected network, a managed network and a labelled container. Their containers
+//
+// It gives an exit to a connected network, a managed network and a labelled container. Their containers
 // send packets by IPv4 and IPv6 throughout, while they are recreated and join a proxy's network, and while the tunnel,
 // the server, the agent and its rules fail in turn. No packet may arrive from another address than the exit's.
-func testExitNeverLeaks(t *testing.T, setup exitSetup) {
-	b := newExitCluster(t, setup)
+func TestExitNeverLeaks(t *testing.T) {
+	t.Parallel()
+	b := newExitCluster(t, 1)
 	wantOtherPaths := b.addOtherPaths()
 	b.awaitHomeAddresses("before the command", b.routed...)
 	wantOtherPaths("before the command")

@@ -14,7 +14,7 @@ import (
 // connected network, and one a managed network. No packet may arrive from the home's address.
 func TestExitSurvivesReplacement(t *testing.T) {
 	t.Parallel()
-	b := newExitCluster(t, exitSetup{docker: debianDocker, labelledNetwork: "default", otherNetwork: "bots"})
+	b := newExitCluster(t, 0)
 	b.routed = slices.DeleteFunc(b.routed, func(s sender) bool { return !s.docker })
 	managed := b.routed[1]
 	b.setExit(b.server.name)

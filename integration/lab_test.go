@@ -138,9 +138,7 @@ func (in *lab) startServerAndHome(o nodeOptions) (server, home *node, site *lanS
 	in.t.Helper()
 	site = in.newSite(10)
 	server, home = in.newNode(o).atPublic(1), in.newNode(o).atSite(site, 12)
-	server.startAgent()
-	server.cli("cluster", "init", "--network", "auto")
-	server.awaitReady()
+	server.initCluster()
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
 	return server, home, site
