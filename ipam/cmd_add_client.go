@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // AddClient lets a machine in by the holder of a subnet, with an address of that, which it
@@ -52,14 +50,4 @@ func (c AddClient) judge(t *tx) error {
 		}
 	}
 	return nil
-}
-
-func (c AddClient) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_AddClient{AddClient: &ipampb.AddClient{
-		Fence: fenceToPB(c.Fence), Addr: addrToPB(c.Addr), Name: c.Name, Key: hashToPB(c.Key),
-	}}}, nil
-}
-
-func addClientFromPB(m *ipampb.AddClient) Command {
-	return AddClient{fenceFromPB(m.GetFence()), addrFromPB(m.GetAddr()), Client{Name: m.GetName(), Key: hashFromPB(m.GetKey())}}
 }

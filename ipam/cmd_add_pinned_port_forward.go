@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"errors"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "errors"
 
 // AddPinnedPortForward is AddPortForward with a pin that an operator has chosen. If the forward exists, the command
 // replaces its pin, and may also change its Network. It fails as AddPortForward does, and requires Level 8.
@@ -47,24 +43,3 @@ func (c AddPinnedPortForward) checkSizes() error {
 }
 
 func (c AddPinnedPortForward) growth(s *State) []growth { return c.Add.growth(s) }
-
-func (c AddPinnedPortForward) pb() (*ipampb.Command, error) {
-	add, err := c.Add.pb()
-	t := c.Pin
-	return &ipampb.Command{Kind: &ipampb.Command_AddPinnedPortForward{AddPinnedPortForward: &ipampb.AddPinnedPortForward{
-		Add:        add.GetAddPortForward(),
-		TargetNode: t.Node, Project: t.Project, Service: t.Service, Name: t.Name, External: t.External, ByLabel: t.ByLabel, Connected: t.Connected,
-		Namespace: t.Namespace, Masquerade: c.Masquerade,
-	}}}, err
-}
-
-func addPinnedPortForwardFromPB(m *ipampb.AddPinnedPortForward) Command {
-	return AddPinnedPortForward{
-		Add: addPortForwardFromPB(m.GetAdd()),
-		Pin: PortTarget{
-			Node: m.GetTargetNode(), Project: m.GetProject(), Service: m.GetService(), Name: m.GetName(),
-			External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(), Namespace: m.GetNamespace(),
-		},
-		Masquerade: m.GetMasquerade(),
-	}
-}

@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // AllowNetwork adds a grant. The same one again changes nothing.
 type AllowNetwork struct{ Grant }
@@ -61,24 +57,4 @@ func (t *tx) removeGrant(g Grant, at Revision) {
 	t.setTombstone(grantObject(g), at)
 	t.touch(t.Access(g.From))
 	t.touch(t.Access(g.To))
-}
-
-func (c AllowNetwork) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_AllowNetwork{AllowNetwork: &ipampb.AllowNetwork{Grant: grantToPB(c.Grant)}}}, nil
-}
-
-func (c DenyNetwork) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_DenyNetwork{DenyNetwork: &ipampb.DenyNetwork{Grant: grantToPB(c.Grant)}}}, nil
-}
-
-func grantToPB(g Grant) *ipampb.Grant {
-	return &ipampb.Grant{From: g.From, To: g.To, Protocol: uint32(g.Protocol), Port: uint32(g.Port)}
-}
-
-// grantFromPB returns the zero Grant, which is refused, for numbers that are too large.
-func grantFromPB(m *ipampb.Grant) Grant {
-	if m.GetProtocol() > 1<<8-1 || m.GetPort() > 1<<16-1 {
-		return Grant{}
-	}
-	return Grant{From: m.GetFrom(), To: m.GetTo(), Protocol: uint8(m.GetProtocol()), Port: uint16(m.GetPort())}
 }

@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // BindLease leases an address to the owner and answers Addr. It replaces a cooling
@@ -56,19 +54,4 @@ func (c BindLease) apply(t *tx) Result {
 	}
 	t.putLease(k, r, sub)
 	return Result{Addr: c.Addr}
-}
-
-func (c BindLease) pb() (*ipampb.Command, error) {
-	owner, err := ownerToPB(c.Owner)
-	return &ipampb.Command{Kind: &ipampb.Command_BindLease{BindLease: &ipampb.BindLease{
-		Fence: fenceToPB(c.Fence), Addr: addrToPB(c.Addr), Owner: owner,
-		Static: c.Static, Hostname: c.Hostname,
-	}}}, err
-}
-
-func bindLeaseFromPB(m *ipampb.BindLease) Command {
-	return BindLease{
-		Fence: fenceFromPB(m.GetFence()), Addr: addrFromPB(m.GetAddr()), Owner: ownerFromPB(m.GetOwner()),
-		Static: m.GetStatic(), Hostname: m.GetHostname(),
-	}
 }

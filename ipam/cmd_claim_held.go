@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 const (
 	// maxClaimed bounds the counter of a claimed epoch, so that there is always a
@@ -143,9 +139,3 @@ func (t *tx) quarantineUnknown(keys []SubnetKey) {
 		t.putSubnet(Subnet{SubnetKey: k, State: Quarantined, Since: t.index, SinceTime: t.cluster.Time})
 	}
 }
-
-func (c ClaimHeld) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_ClaimHeld{ClaimHeld: &ipampb.ClaimHeld{Fence: fenceToPB(c.Fence)}}}, nil
-}
-
-func claimHeldFromPB(m *ipampb.ClaimHeld) Command { return ClaimHeld{fenceFromPB(m.GetFence())} }

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // ClaimSubnet gives a member a subnet of the network and answers Subnet and
@@ -187,14 +185,4 @@ func (t *tx) blocked(n Network, k SubnetKey, blocks []SubnetKey) (netip.Prefix, 
 		}
 	}
 	return netip.Prefix{}, false
-}
-
-func (c ClaimSubnet) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_ClaimSubnet{ClaimSubnet: &ipampb.ClaimSubnet{
-		Node: string(c.Node), Network: c.Network,
-	}}}, nil
-}
-
-func claimSubnetFromPB(m *ipampb.ClaimSubnet) Command {
-	return ClaimSubnet{Node: NodeID(m.GetNode()), Network: m.GetNetwork()}
 }

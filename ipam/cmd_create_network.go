@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // CreateNetwork adds a network, and gives a subnet of it to each member that holds one of
@@ -199,22 +197,4 @@ func (s *State) obstacles() (out []obstacle) {
 		}
 	}
 	return out
-}
-
-func (c CreateNetwork) pb() (*ipampb.Command, error) {
-	if c.SubnetBits < 0 || c.SubnetBits > 128 {
-		return nil, fmt.Errorf("%w: subnet prefix /%d", ErrInvalid, c.SubnetBits)
-	}
-	return &ipampb.Command{Kind: &ipampb.Command_CreateNetwork{CreateNetwork: &ipampb.CreateNetwork{
-		Name: c.Name, Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits), Internal: c.Internal, Namespaces: c.Namespaces, Docker: c.Docker,
-		AllowFrom: string(c.AllowFrom), Discovery: c.Discovery, Exit: c.Exit,
-	}}}, nil
-}
-
-func createNetworkFromPB(m *ipampb.CreateNetwork) Command {
-	return CreateNetwork{
-		Name: m.GetName(), Prefix: prefixFromPB(m.GetPrefix()), SubnetBits: int(m.GetSubnetBits()),
-		Internal: m.GetInternal(), Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()), Docker: m.GetDocker(),
-		Discovery: m.GetDiscovery(), Exit: m.GetExit(),
-	}
 }

@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // CreateToken stores a join token, good for one node until Expires. Tokens that
 // expired more than a day before Now are dropped. The same token again changes
@@ -72,18 +68,4 @@ func (k Token) validate() error {
 		return fmt.Errorf("%w: token expires at %d", ErrInvalid, k.Expires)
 	}
 	return nil
-}
-
-func (c CreateToken) pb() (*ipampb.Command, error) {
-	role, err := roleToPB(c.Role)
-	return &ipampb.Command{Kind: &ipampb.Command_CreateToken{CreateToken: &ipampb.CreateToken{
-		Id: c.ID, SecretHash: hashToPB(c.SecretHash), Role: role, Expires: c.Expires, Now: c.Now,
-	}}}, err
-}
-
-func createTokenFromPB(m *ipampb.CreateToken) Command {
-	return CreateToken{
-		ID: m.GetId(), SecretHash: hashFromPB(m.GetSecretHash()), Role: Role(m.GetRole()),
-		Expires: m.GetExpires(), Now: m.GetNow(),
-	}
 }

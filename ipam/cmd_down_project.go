@@ -1,7 +1,5 @@
 package ipam
 
-import "stellar.io/stellar/ipam/ipampb"
-
 // DownProject frees a node's subnets in the given networks of a compose project. It skips networks outside the project,
 // and subnets with addresses in use. A network is deleted when its last subnet is freed, unless the project spans
 // several nodes and is still up on any of them.
@@ -26,14 +24,4 @@ func (c DownProject) apply(t *tx) Result {
 	}
 	t.removeAbandoned()
 	return Result{}
-}
-
-func (c DownProject) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_DownProject{DownProject: &ipampb.DownProject{
-		Node: string(c.Node), Project: c.Project, Networks: c.Networks,
-	}}}, nil
-}
-
-func downProjectFromPB(m *ipampb.DownProject) Command {
-	return DownProject{Node: NodeID(m.GetNode()), Project: m.GetProject(), Networks: m.GetNetworks()}
 }

@@ -1,7 +1,5 @@
 package ipam
 
-import "stellar.io/stellar/ipam/ipampb"
-
 // DrainNode sets or ends Node.Draining of a member.
 type DrainNode struct {
 	Node  NodeID
@@ -18,14 +16,4 @@ func (c DrainNode) apply(t *tx) Result {
 		t.putNode(n)
 	}
 	return Result{}
-}
-
-func (c DrainNode) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_DrainNode{DrainNode: &ipampb.DrainNode{
-		Node: string(c.Node), Drain: c.Drain,
-	}}}, nil
-}
-
-func drainNodeFromPB(m *ipampb.DrainNode) Command {
-	return DrainNode{Node: NodeID(m.GetNode()), Drain: m.GetDrain()}
 }

@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // EndReclaim lets the cluster hand out subnets again: the operator confirms that every
 // node which is still alive has claimed its own. It is refused with
@@ -29,11 +25,3 @@ func (c EndReclaim) apply(t *tx) Result {
 	}
 	return Result{}
 }
-
-func (c EndReclaim) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_EndReclaim{EndReclaim: &ipampb.EndReclaim{
-		Generation: c.Generation,
-	}}}, nil
-}
-
-func endReclaimFromPB(m *ipampb.EndReclaim) Command { return EndReclaim{Generation: m.GetGeneration()} }

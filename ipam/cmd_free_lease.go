@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // FreeLease ends the cooling of an address after the given owner. When the
@@ -28,17 +26,4 @@ func (c FreeLease) apply(t *tx) Result {
 		t.removeLease(k, sub)
 	}
 	return Result{Addr: c.Addr}
-}
-
-func (c FreeLease) pb() (*ipampb.Command, error) {
-	owner, err := ownerToPB(c.Owner)
-	return &ipampb.Command{Kind: &ipampb.Command_FreeLease{FreeLease: &ipampb.FreeLease{
-		Fence: fenceToPB(c.Fence), Addr: addrToPB(c.Addr), Owner: owner,
-	}}}, err
-}
-
-func freeLeaseFromPB(m *ipampb.FreeLease) Command {
-	return FreeLease{
-		Fence: fenceFromPB(m.GetFence()), Addr: addrFromPB(m.GetAddr()), Owner: ownerFromPB(m.GetOwner()),
-	}
 }

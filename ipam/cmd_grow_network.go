@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // GrowNetwork extends the address space of a network. The command is idempotent, and has two forms.
@@ -64,14 +62,4 @@ func (c GrowNetwork) growth(s *State) []growth {
 		}
 	}
 	return []growth{{subnetLimit, lacking}}
-}
-
-func (c GrowNetwork) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_GrowNetwork{GrowNetwork: &ipampb.GrowNetwork{
-		Node: string(c.Node), Network: c.Network, Prefix: prefixToPB(c.Prefix),
-	}}}, nil
-}
-
-func growNetworkFromPB(m *ipampb.GrowNetwork) Command {
-	return GrowNetwork{Node: NodeID(m.GetNode()), Network: m.GetNetwork(), Prefix: prefixFromPB(m.GetPrefix())}
 }

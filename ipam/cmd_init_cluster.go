@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // InitCluster gives the cluster its identity and its first network, once. The
@@ -41,21 +39,4 @@ func (c InitCluster) apply(t *tx) Result {
 	t.putAllowFrom(c.Network, c.AllowFrom)
 	t.putNetwork(Network{Name: c.Network, ID: 1, Prefix: c.Prefix, SubnetBits: c.SubnetBits})
 	return Result{}
-}
-
-func (c InitCluster) pb() (*ipampb.Command, error) {
-	if c.SubnetBits < 0 || c.SubnetBits > 128 {
-		return nil, fmt.Errorf("%w: subnet prefix /%d", ErrInvalid, c.SubnetBits)
-	}
-	return &ipampb.Command{Kind: &ipampb.Command_InitCluster{InitCluster: &ipampb.InitCluster{
-		ClusterId: c.ClusterID, Network: c.Network,
-		Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits), AllowFrom: string(c.AllowFrom),
-	}}}, nil
-}
-
-func initClusterFromPB(m *ipampb.InitCluster) Command {
-	return InitCluster{
-		ClusterID: m.GetClusterId(), Network: m.GetNetwork(),
-		Prefix: prefixFromPB(m.GetPrefix()), SubnetBits: int(m.GetSubnetBits()), AllowFrom: AllowFrom(m.GetAllowFrom()),
-	}
 }

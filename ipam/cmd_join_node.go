@@ -5,8 +5,6 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // MaxHostRanges bounds how many ranges a host may have that lie in the network.
@@ -316,28 +314,4 @@ func (t *tx) nameOf(id NodeID) string {
 		return n.Name
 	}
 	return "an unknown node"
-}
-
-func (c JoinNode) pb() (*ipampb.Command, error) {
-	node, err := c.message()
-	m := &ipampb.JoinNode{
-		Node: node, TokenId: c.TokenID, SecretHash: hashToPB(c.SecretHash), KeyHash: hashToPB(c.KeyHash),
-		Now: c.Now, Network: c.Network, Replace: c.Replace, Resume: c.Resume,
-	}
-	for _, p := range c.HostRanges {
-		m.HostRanges = append(m.HostRanges, prefixToPB(p))
-	}
-	return &ipampb.Command{Kind: &ipampb.Command_JoinNode{JoinNode: m}}, err
-}
-
-func joinNodeFromPB(m *ipampb.JoinNode) Command {
-	c := JoinNode{
-		RegisterNode: registerNodeFromPB(m.GetNode()),
-		TokenID:      m.GetTokenId(), SecretHash: hashFromPB(m.GetSecretHash()), KeyHash: hashFromPB(m.GetKeyHash()),
-		Now: m.GetNow(), Network: m.GetNetwork(), Replace: m.GetReplace(), Resume: m.GetResume(),
-	}
-	for _, p := range m.GetHostRanges() {
-		c.HostRanges = append(c.HostRanges, prefixFromPB(p))
-	}
-	return c
 }

@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // JoinRouter makes an infrastructure router a member, and uses the token up. A router has
 // neither a subnet nor a part in Raft; its role is RoleRouter whatever the token's is.
@@ -67,18 +63,4 @@ func (c JoinRouter) plan(t *tx) (token Token, old Node, known, again bool, err e
 		err = fmt.Errorf("%s is a node that has a subnet: %w", c.Name, ErrNodeExists)
 	}
 	return token, old, known, again && known, err
-}
-
-func (c JoinRouter) pb() (*ipampb.Command, error) {
-	node, err := c.message()
-	return &ipampb.Command{Kind: &ipampb.Command_JoinRouter{JoinRouter: &ipampb.JoinRouter{
-		Node: node, TokenId: c.TokenID, SecretHash: hashToPB(c.SecretHash), KeyHash: hashToPB(c.KeyHash), Now: c.Now,
-	}}}, err
-}
-
-func joinRouterFromPB(m *ipampb.JoinRouter) Command {
-	return JoinRouter{
-		RegisterNode: registerNodeFromPB(m.GetNode()), TokenID: m.GetTokenId(),
-		SecretHash: hashFromPB(m.GetSecretHash()), KeyHash: hashFromPB(m.GetKeyHash()), Now: m.GetNow(),
-	}
 }

@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // MarkLease tells whether an interface carries the address that the owner holds:
@@ -33,21 +31,4 @@ func (c MarkLease) apply(t *tx) Result {
 		t.putLease(k, r, sub)
 	}
 	return Result{Addr: c.Addr}
-}
-
-func (c MarkLease) pb() (*ipampb.Command, error) {
-	owner, err := ownerToPB(c.Owner)
-	if c.State > Cooling {
-		err = fmt.Errorf("%w: %s", ErrInvalid, c.State)
-	}
-	return &ipampb.Command{Kind: &ipampb.Command_MarkLease{MarkLease: &ipampb.MarkLease{
-		Fence: fenceToPB(c.Fence), Addr: addrToPB(c.Addr), Owner: owner, State: ipampb.LeaseState(c.State),
-	}}}, err
-}
-
-func markLeaseFromPB(m *ipampb.MarkLease) Command {
-	return MarkLease{
-		Fence: fenceFromPB(m.GetFence()), Addr: addrFromPB(m.GetAddr()), Owner: ownerFromPB(m.GetOwner()),
-		State: LeaseState(m.GetState()),
-	}
 }

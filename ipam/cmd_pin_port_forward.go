@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"errors"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "errors"
 
 // PinPortForward sets the Pin of a forwarded port. Only agents of levels 7 and 8 send it, and it stays for their logs.
 // The command of another node than the listener is refused with ErrInvalid. It changes nothing if the forward has been
@@ -39,22 +35,4 @@ func (c PinPortForward) apply(t *tx) Result {
 
 func (c PinPortForward) checkSizes() error {
 	return errors.Join(checkNodeSize(c.Node), checkSize("node name", c.Port.Node, maxName), c.Target.checkSizes())
-}
-
-func (c PinPortForward) pb() (*ipampb.Command, error) {
-	t := c.Target
-	return &ipampb.Command{Kind: &ipampb.Command_PinPortForward{PinPortForward: &ipampb.PinPortForward{
-		Node: string(c.Node), Listen: listenPortToPB(c.Port), Added: revisionToPB(c.Added),
-		TargetNode: t.Node, Project: t.Project, Service: t.Service, Name: t.Name, External: t.External, ByLabel: t.ByLabel, Connected: t.Connected,
-	}}}, nil
-}
-
-func pinPortForwardFromPB(m *ipampb.PinPortForward) Command {
-	return PinPortForward{
-		Node: NodeID(m.GetNode()), Port: listenPortFromPB(m.GetListen()), Added: revisionFromPB(m.GetAdded()),
-		Target: PortTarget{
-			Node: m.GetTargetNode(), Project: m.GetProject(), Service: m.GetService(), Name: m.GetName(),
-			External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(),
-		},
-	}
 }

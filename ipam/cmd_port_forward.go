@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // AddPortForward adds a forward and assigns its TransitPort. Repeating it changes only the allow-list. It fails with
@@ -65,16 +63,6 @@ func (c AddPortForward) growth(s *State) []growth {
 	return []growth{{portForwardLimit, 1}}
 }
 
-func (c AddPortForward) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_AddPortForward{AddPortForward: &ipampb.AddPortForward{
-		Listen: listenPortToPB(c.ListenPort), Network: c.Network, Target: c.Target, TargetPort: uint32(c.TargetPort), AllowFrom: string(c.AllowFrom),
-	}}}, nil
-}
-
-func addPortForwardFromPB(m *ipampb.AddPortForward) AddPortForward {
-	return AddPortForward{listenPortFromPB(m.GetListen()), m.GetNetwork(), m.GetTarget(), narrow[uint16](m.GetTargetPort()), AllowFrom(m.GetAllowFrom())}
-}
-
 // RemovePortForward removes the forward of exactly these ports. If there is none, it changes nothing.
 type RemovePortForward struct{ ListenPort }
 
@@ -84,10 +72,6 @@ func (c RemovePortForward) apply(t *tx) Result {
 	}
 	t.removePortForward(c.ListenPort)
 	return Result{}
-}
-
-func (c RemovePortForward) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_RemovePortForward{RemovePortForward: &ipampb.RemovePortForward{Listen: listenPortToPB(c.ListenPort)}}}, nil
 }
 
 func (t *tx) removePortForward(l ListenPort) {
@@ -103,27 +87,4 @@ func (t *tx) removePortForwards(node string) {
 			t.removePortForward(f.ListenPort)
 		}
 	}
-}
-
-func listenPortToPB(l ListenPort) *ipampb.ListenPort {
-	if l == (ListenPort{}) {
-		return nil
-	}
-	return &ipampb.ListenPort{Node: l.Node, Protocol: uint32(l.Protocol), Address: addrToPB(l.Address), Private: l.Private, Port: uint32(l.Port), Count: uint32(l.Count)}
-}
-
-func listenPortFromPB(m *ipampb.ListenPort) ListenPort {
-	l := ListenPort{m.GetNode(), narrow[uint8](m.GetProtocol()), addrFromPB(m.GetAddress()), m.GetPrivate(), narrow[uint16](m.GetPort()), narrow[uint16](m.GetCount())}
-	if len(m.GetAddress()) > 0 && !l.Address.IsValid() {
-		l.Count = 0 // Make validation fail, because a malformed address must not open the port on all addresses.
-	}
-	return l
-}
-
-// narrow converts v to a smaller integer type. If v does not fit, it returns 0, which fails validation.
-func narrow[T uint8 | uint16](v uint32) T {
-	if uint32(T(v)) != v {
-		return 0
-	}
-	return T(v)
 }

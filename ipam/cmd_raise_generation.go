@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // maxGeneration bounds generations, so that there is always a next one.
 const maxGeneration = 1 << 32
@@ -32,14 +28,4 @@ func (c RaiseGeneration) apply(t *tx) Result {
 		t.putCluster(cl)
 	}
 	return Result{}
-}
-
-func (c RaiseGeneration) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_RaiseGeneration{RaiseGeneration: &ipampb.RaiseGeneration{
-		Generation: c.Generation,
-	}}}, nil
-}
-
-func raiseGenerationFromPB(m *ipampb.RaiseGeneration) Command {
-	return RaiseGeneration{Generation: m.GetGeneration()}
 }

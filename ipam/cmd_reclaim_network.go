@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // HeldNetwork is a network as a node knew it before a recovery.
@@ -184,36 +182,3 @@ func (c ReclaimNetwork) growth(s *State) []growth {
 	}
 	return []growth{{networkLimit, 1}, {subnetLimit, len(c.Holders)}}
 }
-
-func (c ReclaimNetwork) pb() (*ipampb.Command, error) {
-	if c.SubnetBits < 0 || c.SubnetBits > 128 {
-		return nil, fmt.Errorf("%w: subnet prefix /%d", ErrInvalid, c.SubnetBits)
-	}
-	m := &ipampb.ReclaimNetwork{
-		Node: string(c.Node), Name: c.Name, Id: c.ID, Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits),
-		Internal: c.Internal, Namespaces: c.Namespaces, Created: revisionToPB(c.Created), Added: string(c.Added),
-		Project: c.Project.Name, Fixed: c.Project.Fixed, Gateway: addrToPB(c.Project.Gateway), IpRange: prefixToPB(c.Project.IPRange),
-	}
-	for _, f := range c.Holders {
-		m.Holders = append(m.Holders, fenceToPB(f))
-	}
-	return &ipampb.Command{Kind: &ipampb.Command_ReclaimNetwork{ReclaimNetwork: m}}, nil
-}
-
-func reclaimNetworkFromPB(m *ipampb.ReclaimNetwork) Command {
-	c := ReclaimNetwork{NodeID(m.GetNode()), HeldNetwork{
-		Name: m.GetName(), ID: m.GetId(), Prefix: prefixFromPB(m.GetPrefix()), SubnetBits: int(m.GetSubnetBits()),
-		Internal: m.GetInternal(), Namespaces: m.GetNamespaces(), Created: revisionFromPB(m.GetCreated()), Added: PrefixList(m.GetAdded()),
-		Project: Project{Name: m.GetProject(), Fixed: m.GetFixed(), Gateway: addrFromPB(m.GetGateway()), IPRange: prefixFromPB(m.GetIpRange())},
-	}}
-	for _, f := range m.GetHolders() {
-		c.Holders = append(c.Holders, fenceFromPB(f))
-	}
-	return c
-}
-
-func revisionToPB(r Revision) *ipampb.Revision {
-	return &ipampb.Revision{Generation: r.Generation, Index: r.Index}
-}
-
-func revisionFromPB(m *ipampb.Revision) Revision { return Revision{m.GetGeneration(), m.GetIndex()} }

@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // RegisterNode makes a node a member. For a member it brings address, version,
 // mode and, if it is given, the role up to date; its name and its machine never
@@ -91,28 +87,4 @@ func (c RegisterNode) validate() error {
 		return fmt.Errorf("%w: role", ErrInvalid)
 	}
 	return nil
-}
-
-func (c RegisterNode) pb() (*ipampb.Command, error) {
-	m, err := c.message()
-	return &ipampb.Command{Kind: &ipampb.Command_RegisterNode{RegisterNode: m}}, err
-}
-
-func (c RegisterNode) message() (*ipampb.RegisterNode, error) {
-	mode, err := modeToPB(c.Mode)
-	if err != nil {
-		return nil, err
-	}
-	role, err := roleToPB(c.Role)
-	return &ipampb.RegisterNode{
-		Node: string(c.Node), Name: c.Name, MachineId: c.MachineID,
-		Address: c.Address, Version: string(c.Version), Mode: mode, Role: role,
-	}, err
-}
-
-func registerNodeFromPB(m *ipampb.RegisterNode) RegisterNode {
-	return RegisterNode{
-		Node: NodeID(m.GetNode()), Name: m.GetName(), MachineID: m.GetMachineId(),
-		Address: m.GetAddress(), Version: Version(m.GetVersion()), Mode: Mode(m.GetMode()), Role: Role(m.GetRole()),
-	}
 }

@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // ReleaseSubnet ends a quarantine: the operator confirms that the last holder is
@@ -30,14 +28,4 @@ func (c ReleaseSubnet) apply(t *tx) Result {
 		t.removeAbandoned()
 	}
 	return Result{}
-}
-
-func (c ReleaseSubnet) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_ReleaseSubnet{ReleaseSubnet: &ipampb.ReleaseSubnet{
-		Network: c.Network, Prefix: prefixToPB(c.Prefix),
-	}}}, nil
-}
-
-func releaseSubnetFromPB(m *ipampb.ReleaseSubnet) Command {
-	return ReleaseSubnet{Network: m.GetNetwork(), Prefix: prefixFromPB(m.GetPrefix())}
 }

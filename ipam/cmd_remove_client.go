@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // RemoveClient ends the rights of a client of Node and leaves a tombstone. Its address is leased
 // until Node has released it. When there is no such client, nothing is left to do; it is refused with
@@ -27,12 +23,4 @@ func (c RemoveClient) apply(t *tx) Result {
 		t.removed(clientObject(client.Key))
 	}
 	return Result{}
-}
-
-func (c RemoveClient) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_RemoveClient{RemoveClient: &ipampb.RemoveClient{Node: string(c.Node), Name: c.Name}}}, nil
-}
-
-func removeClientFromPB(m *ipampb.RemoveClient) Command {
-	return RemoveClient{NodeID(m.GetNode()), m.GetName()}
 }

@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // RemoveNetwork ends a network and all that is in it: subnets, leases, reservations, grants.
 // Without Force it is refused with ErrNetworkInUse while addresses are bound or attached. The
@@ -83,12 +79,4 @@ func (t *tx) closeNetwork(n Network) {
 	t.networks.delete(n.Name)
 	delete(t.netNames, n.ID)
 	t.emit(NetworkRemoved{n})
-}
-
-func (c RemoveNetwork) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_RemoveNetwork{RemoveNetwork: &ipampb.RemoveNetwork{Name: c.Name, Force: c.Force}}}, nil
-}
-
-func removeNetworkFromPB(m *ipampb.RemoveNetwork) Command {
-	return RemoveNetwork{Name: m.GetName(), Force: m.GetForce()}
 }

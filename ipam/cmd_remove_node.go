@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"slices"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // RemoveNode turns a member into a tombstone. Without Force it is refused with
@@ -80,14 +78,4 @@ func (t *tx) freeSubnet(sub Subnet) {
 	t.setSystemReservations(sub.SubnetKey, 0)
 	sub.State, sub.Since, sub.SinceTime = SubnetFree, t.index, t.cluster.Time
 	t.putSubnet(sub)
-}
-
-func (c RemoveNode) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_RemoveNode{RemoveNode: &ipampb.RemoveNode{
-		Node: string(c.Node), Force: c.Force, Dead: c.Dead,
-	}}}, nil
-}
-
-func removeNodeFromPB(m *ipampb.RemoveNode) Command {
-	return RemoveNode{Node: NodeID(m.GetNode()), Force: m.GetForce(), Dead: m.GetDead()}
 }

@@ -3,8 +3,6 @@ package ipam
 import (
 	"errors"
 	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // Revocation records that a credential, grant or port was removed before a recovery, or that a network got an exit.
@@ -126,19 +124,4 @@ func (c ReportRevoked) growth(s *State) []growth {
 		return []growth{c.Exit.growth(s)}
 	}
 	return []growth{{incarnationLimit, 1}}
-}
-
-func (c ReportRevoked) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_ReportRevoked{ReportRevoked: &ipampb.ReportRevoked{
-		Node: string(c.Node), At: revisionToPB(c.At), Client: keyToPB(c.Client), Grant: grantToPB(c.Grant),
-		Token: c.Token, Member: string(c.Member), Name: c.Name, Port: listenPortToPB(c.Port), ExitNetwork: c.Exit.Network, ExitNode: c.Exit.Node,
-	}}}, nil
-}
-
-func reportRevokedFromPB(m *ipampb.ReportRevoked) Command {
-	return ReportRevoked{NodeID(m.GetNode()), Revocation{
-		At: revisionFromPB(m.GetAt()), Client: hashFromPB(m.GetClient()), Grant: grantFromPB(m.GetGrant()),
-		Token: m.GetToken(), Member: NodeID(m.GetMember()), Name: m.GetName(), Port: listenPortFromPB(m.GetPort()),
-		Exit: Exit{m.GetExitNetwork(), m.GetExitNode()},
-	}}
 }

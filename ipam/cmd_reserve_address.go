@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // ReserveAddress keeps an address (a /32), a block inside a subnet, or one or
@@ -87,18 +85,4 @@ func (t *tx) checkBlock(network string, p netip.Prefix, node NodeID, epoch Epoch
 		_, sub, err = Fence{Subnet: key, Node: node, Epoch: epoch}.check(t)
 	}
 	return n, sub, err
-}
-
-func (c ReserveAddress) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_ReserveAddress{ReserveAddress: &ipampb.ReserveAddress{
-		Network: c.Network, Prefix: prefixToPB(c.Prefix), Reason: c.Reason,
-		Node: string(c.Node), Epoch: epochToPB(c.Epoch),
-	}}}, nil
-}
-
-func reserveAddressFromPB(m *ipampb.ReserveAddress) Command {
-	return ReserveAddress{
-		Network: m.GetNetwork(), Prefix: prefixFromPB(m.GetPrefix()), Reason: m.GetReason(),
-		Node: NodeID(m.GetNode()), Epoch: epochFromPB(m.GetEpoch()),
-	}
 }

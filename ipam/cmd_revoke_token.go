@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // RevokeToken makes a join token useless for good; a node that has joined with it
 // stays. Revoking a revoked one changes nothing. It is refused with
@@ -27,9 +23,3 @@ func (c RevokeToken) apply(t *tx) Result {
 	}
 	return Result{}
 }
-
-func (c RevokeToken) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_RevokeToken{RevokeToken: &ipampb.RevokeToken{Id: c.ID}}}, nil
-}
-
-func revokeTokenFromPB(m *ipampb.RevokeToken) Command { return RevokeToken{ID: m.GetId()} }

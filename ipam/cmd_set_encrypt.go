@@ -1,10 +1,6 @@
 package ipam
 
-import (
-	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
-)
+import "fmt"
 
 // EncryptLevel is the Level that introduced SetEncrypt.
 const EncryptLevel = 9
@@ -48,12 +44,4 @@ func (c SetEncrypt) apply(t *tx) Result {
 		t.putSetting(SettingEncrypt, c.Value)
 	}
 	return Result{}
-}
-
-func (c SetEncrypt) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_SetEncrypt{SetEncrypt: &ipampb.SetEncrypt{Value: c.Value, IfUnset: c.IfUnset}}}, nil
-}
-
-func setEncryptFromPB(m *ipampb.SetEncrypt) Command {
-	return SetEncrypt{Value: m.GetValue(), IfUnset: m.GetIfUnset()}
 }

@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // IPv6Level is the Level that introduced IPv6.
@@ -95,12 +93,4 @@ func (t *tables) checkIPv6Setting(key, value string) error {
 		return fmt.Errorf("%s is %q or absent, not %q", key, ipv6On, value)
 	}
 	return nil
-}
-
-func (c SetIPv6) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_SetIpv6{SetIpv6: &ipampb.SetIPv6{On: c.On, Prefix: prefixToPB(c.Prefix)}}}, nil
-}
-
-func setIPv6FromPB(m *ipampb.SetIPv6) Command {
-	return SetIPv6{On: m.On, Prefix: prefixFromPB(m.GetPrefix())}
 }

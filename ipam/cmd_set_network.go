@@ -3,8 +3,6 @@ package ipam
 import (
 	"errors"
 	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // SetNetwork changes who may use a network and where its containers get; what is not given
@@ -83,18 +81,4 @@ func (c SetNetwork) apply(t *tx) Result {
 		t.touch(a)
 	}
 	return Result{}
-}
-
-func (c SetNetwork) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_SetNetwork{SetNetwork: &ipampb.SetNetwork{
-		Name: c.Name, Internal: c.Internal, Namespaces: c.Namespaces, AllowFrom: string(c.AllowFrom), Discovery: c.Discovery,
-		Exit: c.Exit,
-	}}}, nil
-}
-
-func setNetworkFromPB(m *ipampb.SetNetwork) Command {
-	return SetNetwork{
-		Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()), Discovery: m.Discovery,
-		Exit: m.Exit,
-	}
 }

@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"strings"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // OverrideLevel is the Level that introduced SetOverride.
@@ -47,10 +45,6 @@ func (c SetOverride) apply(t *tx) Result {
 }
 
 func (c SetOverride) growth(s *State) []growth { return c.record().growth(s) }
-
-func (c SetOverride) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_SetOverride{SetOverride: &ipampb.SetOverride{Name: c.Name, Value: c.Value}}}, nil
-}
 
 // checkOverrideSetting verifies that an override's mark belongs to a record. An empty value is always valid.
 func (t *tables) checkOverrideSetting(key, value string) error {

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // VotersLevel is the Level that introduced SetVoters.
@@ -83,16 +81,6 @@ func (t *tx) setDemoted(id NodeID, demoted bool) {
 		value = "true"
 	}
 	t.putSetting(settingDemoted+string(id), value)
-}
-
-func (c SetVoters) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_SetVoters{SetVoters: &ipampb.SetVoters{
-		Target: int64(c.Target), Node: string(c.Node), Demoted: c.Demoted,
-	}}}, nil
-}
-
-func setVotersFromPB(m *ipampb.SetVoters) Command {
-	return SetVoters{Target: int(m.GetTarget()), Node: NodeID(m.GetNode()), Demoted: m.GetDemoted()}
 }
 
 // checkVoterSetting validates a setting of SetVoters. If the value is empty, it checks only the key.

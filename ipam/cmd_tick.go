@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"math"
 	"time"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // maxTick bounds how far one Tick moves cluster time, so that a leader whose
@@ -32,9 +30,3 @@ func (c Tick) apply(t *tx) Result {
 	}
 	return Result{}
 }
-
-func (c Tick) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_Tick{Tick: &ipampb.Tick{Elapsed: int64(c.Elapsed)}}}, nil
-}
-
-func tickFromPB(m *ipampb.Tick) Command { return Tick{Elapsed: time.Duration(m.GetElapsed())} }

@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // UnreserveAddress ends an operator's reservation of exactly this block; who may
@@ -27,18 +25,4 @@ func (c UnreserveAddress) apply(t *tx) Result {
 	}
 	t.removeReservation(k)
 	return Result{}
-}
-
-func (c UnreserveAddress) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_UnreserveAddress{UnreserveAddress: &ipampb.UnreserveAddress{
-		Network: c.Network, Prefix: prefixToPB(c.Prefix),
-		Node: string(c.Node), Epoch: epochToPB(c.Epoch),
-	}}}, nil
-}
-
-func unreserveAddressFromPB(m *ipampb.UnreserveAddress) Command {
-	return UnreserveAddress{
-		Network: m.GetNetwork(), Prefix: prefixFromPB(m.GetPrefix()),
-		Node: NodeID(m.GetNode()), Epoch: epochFromPB(m.GetEpoch()),
-	}
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // UpProject atomically gives a node a subnet in each network of a compose project. It creates missing networks, updates
@@ -267,37 +265,4 @@ func (c UpProject) joins(s *State) (created, joined int) {
 func (c UpProject) growth(s *State) []growth {
 	created, joined := c.joins(s)
 	return []growth{{networkLimit, created}, {subnetLimit, joined}}
-}
-
-func (c UpProject) pb() (*ipampb.Command, error) {
-	m := &ipampb.UpProject{Node: string(c.Node), Project: c.Project, Namespace: c.Namespace, Join: c.Join, Outside: c.Outside, Closed: c.Closed}
-	for _, d := range c.Networks {
-		m.Networks = append(m.Networks, &ipampb.ProjectNetwork{
-			Name: d.Name, Internal: d.Internal, Subnet: prefixToPB(d.Subnet), Gateway: addrToPB(d.Gateway), IpRange: prefixToPB(d.IPRange),
-			Former: prefixToPB(c.Former[d.Name]),
-		})
-	}
-	for _, p := range c.HostRanges {
-		m.HostRanges = append(m.HostRanges, prefixToPB(p))
-	}
-	return &ipampb.Command{Kind: &ipampb.Command_UpProject{UpProject: m}}, nil
-}
-
-func upProjectFromPB(m *ipampb.UpProject) Command {
-	c := UpProject{Node: NodeID(m.GetNode()), Project: m.GetProject(), Namespace: m.GetNamespace(), Join: m.GetJoin(), Outside: m.GetOutside(), Closed: m.GetClosed()}
-	for _, d := range m.GetNetworks() {
-		c.Networks = append(c.Networks, ProjectNetwork{
-			Name: d.GetName(), Internal: d.GetInternal(), Subnet: prefixFromPB(d.GetSubnet()), Gateway: addrFromPB(d.GetGateway()), IPRange: prefixFromPB(d.GetIpRange()),
-		})
-		if former := prefixFromPB(d.GetFormer()); former.IsValid() {
-			if c.Former == nil {
-				c.Former = map[string]netip.Prefix{}
-			}
-			c.Former[d.GetName()] = former
-		}
-	}
-	for _, p := range m.GetHostRanges() {
-		c.HostRanges = append(c.HostRanges, prefixFromPB(p))
-	}
-	return c
 }

@@ -3,8 +3,6 @@ package ipam
 import (
 	"fmt"
 	"slices"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // UpdateNode changes what a member says of itself; zero fields stay as they are.
@@ -72,18 +70,4 @@ func (t *tx) modeInUse(id NodeID) error {
 		}
 	}
 	return nil
-}
-
-func (c UpdateNode) pb() (*ipampb.Command, error) {
-	mode, err := modeToPB(c.Mode)
-	return &ipampb.Command{Kind: &ipampb.Command_UpdateNode{UpdateNode: &ipampb.UpdateNode{
-		Node: string(c.Node), Address: c.Address, Version: string(c.Version), Mode: mode,
-	}}}, err
-}
-
-func updateNodeFromPB(m *ipampb.UpdateNode) Command {
-	return UpdateNode{
-		Node: NodeID(m.GetNode()), Address: m.GetAddress(),
-		Version: Version(m.GetVersion()), Mode: Mode(m.GetMode()),
-	}
 }

@@ -3,8 +3,6 @@ package ipam
 import (
 	"errors"
 	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // UpdatePortPin lets the pin of a forwarded port follow its target, or replaces a legacy pin. Only the listening node may
@@ -63,18 +61,4 @@ func (t *tx) listenersPort(sender NodeID, port ListenPort, added Revision) (f Po
 
 func (c UpdatePortPin) checkSizes() error {
 	return errors.Join(checkNodeSize(c.Node), checkSize("node name", c.Port.Node, maxName), c.From.checkSizes(), c.To.checkSizes())
-}
-
-func (c UpdatePortPin) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_UpdatePortPin{UpdatePortPin: &ipampb.UpdatePortPin{
-		Node: string(c.Node), Listen: listenPortToPB(c.Port), Added: revisionToPB(c.Added),
-		From: portTargetToPB(c.From), To: portTargetToPB(c.To), Masquerade: c.Masquerade,
-	}}}, nil
-}
-
-func updatePortPinFromPB(m *ipampb.UpdatePortPin) Command {
-	return UpdatePortPin{
-		Node: NodeID(m.GetNode()), Port: listenPortFromPB(m.GetListen()), Added: revisionFromPB(m.GetAdded()),
-		From: portTargetFromPB(m.GetFrom()), To: portTargetFromPB(m.GetTo()), Masquerade: m.GetMasquerade(),
-	}
 }

@@ -15,13 +15,10 @@ const envelopeVersion = 1
 // maxEntry bounds what Encode makes: Raft suggests entries of at most 512 KiB.
 const maxEntry = 512 << 10
 
-// Command is one change of the state: one of the structs in the cmd_*.go files.
+// Command is one change of the state: one of the structs that wire_commands.go lists.
 type Command interface {
 	// apply executes the command. A refusal changes nothing.
 	apply(*tx) Result
-	// pb returns the wire form, or an error when it would be an entry that no
-	// node could decode.
-	pb() (*ipampb.Command, error)
 }
 
 // Envelope is what one log entry holds: commands that are executed in order,
@@ -43,7 +40,7 @@ func (e Envelope) Encode() ([]byte, error) {
 		m.Request = &ipampb.RequestID{Node: string(e.Request.Node), Seq: e.Request.Seq}
 	}
 	for i, c := range e.Commands {
-		p, err := c.pb()
+		p, err := commandToPB(c)
 		if err != nil {
 			return nil, fmt.Errorf("encode command %d (%T): %w", i, c, err)
 		}
@@ -132,105 +129,4 @@ func (n *need) read(m protoreflect.Message) (err error) {
 		return err == nil
 	})
 	return err
-}
-
-// commandFromPB returns nil for a command without a kind.
-func commandFromPB(p *ipampb.Command) Command {
-	switch k := p.GetKind().(type) {
-	case *ipampb.Command_InitCluster:
-		return initClusterFromPB(k.InitCluster)
-	case *ipampb.Command_RegisterNode:
-		return registerNodeFromPB(k.RegisterNode)
-	case *ipampb.Command_UpdateNode:
-		return updateNodeFromPB(k.UpdateNode)
-	case *ipampb.Command_RemoveNode:
-		return removeNodeFromPB(k.RemoveNode)
-	case *ipampb.Command_ClaimSubnet:
-		return claimSubnetFromPB(k.ClaimSubnet)
-	case *ipampb.Command_ReleaseSubnet:
-		return releaseSubnetFromPB(k.ReleaseSubnet)
-	case *ipampb.Command_BindLease:
-		return bindLeaseFromPB(k.BindLease)
-	case *ipampb.Command_MarkLease:
-		return markLeaseFromPB(k.MarkLease)
-	case *ipampb.Command_ReleaseLease:
-		return releaseLeaseFromPB(k.ReleaseLease)
-	case *ipampb.Command_FreeLease:
-		return freeLeaseFromPB(k.FreeLease)
-	case *ipampb.Command_ReserveAddress:
-		return reserveAddressFromPB(k.ReserveAddress)
-	case *ipampb.Command_UnreserveAddress:
-		return unreserveAddressFromPB(k.UnreserveAddress)
-	case *ipampb.Command_Tick:
-		return tickFromPB(k.Tick)
-	case *ipampb.Command_CreateToken:
-		return createTokenFromPB(k.CreateToken)
-	case *ipampb.Command_Set:
-		return setFromPB(k.Set)
-	case *ipampb.Command_SetIpv6:
-		return setIPv6FromPB(k.SetIpv6)
-	case *ipampb.Command_SetEncrypt:
-		return setEncryptFromPB(k.SetEncrypt)
-	case *ipampb.Command_SetVoters:
-		return setVotersFromPB(k.SetVoters)
-	case *ipampb.Command_SetService:
-		return setServiceFromPB(k.SetService)
-	case *ipampb.Command_SetLeaseNames:
-		return setLeaseNamesFromPB(k.SetLeaseNames)
-	case *ipampb.Command_SetFacts:
-		return setFactsFromPB(k.SetFacts)
-	case *ipampb.Command_AddClient:
-		return addClientFromPB(k.AddClient)
-	case *ipampb.Command_RemoveClient:
-		return removeClientFromPB(k.RemoveClient)
-	case *ipampb.Command_CreateNetwork:
-		return createNetworkFromPB(k.CreateNetwork)
-	case *ipampb.Command_SetNetwork:
-		return setNetworkFromPB(k.SetNetwork)
-	case *ipampb.Command_RemoveNetwork:
-		return removeNetworkFromPB(k.RemoveNetwork)
-	case *ipampb.Command_GrowNetwork:
-		return growNetworkFromPB(k.GrowNetwork)
-	case *ipampb.Command_UpProject:
-		return upProjectFromPB(k.UpProject)
-	case *ipampb.Command_SetPlacement:
-		return setPlacementFromPB(k.SetPlacement)
-	case *ipampb.Command_AddPortForward:
-		return addPortForwardFromPB(k.AddPortForward)
-	case *ipampb.Command_SetOverride:
-		return SetOverride{Name: k.SetOverride.GetName(), Value: k.SetOverride.GetValue()}
-	case *ipampb.Command_AddPinnedPortForward:
-		return addPinnedPortForwardFromPB(k.AddPinnedPortForward)
-	case *ipampb.Command_PinPortForward:
-		return pinPortForwardFromPB(k.PinPortForward)
-	case *ipampb.Command_UpdatePortPin:
-		return updatePortPinFromPB(k.UpdatePortPin)
-	case *ipampb.Command_RemovePortForward:
-		return RemovePortForward{listenPortFromPB(k.RemovePortForward.GetListen())}
-	case *ipampb.Command_DownProject:
-		return downProjectFromPB(k.DownProject)
-	case *ipampb.Command_AllowNetwork:
-		return AllowNetwork{grantFromPB(k.AllowNetwork.GetGrant())}
-	case *ipampb.Command_DenyNetwork:
-		return DenyNetwork{grantFromPB(k.DenyNetwork.GetGrant())}
-	case *ipampb.Command_RevokeToken:
-		return revokeTokenFromPB(k.RevokeToken)
-	case *ipampb.Command_JoinRouter:
-		return joinRouterFromPB(k.JoinRouter)
-	case *ipampb.Command_JoinNode:
-		return joinNodeFromPB(k.JoinNode)
-	case *ipampb.Command_DrainNode:
-		return drainNodeFromPB(k.DrainNode)
-	case *ipampb.Command_RaiseGeneration:
-		return raiseGenerationFromPB(k.RaiseGeneration)
-	case *ipampb.Command_EndReclaim:
-		return endReclaimFromPB(k.EndReclaim)
-	case *ipampb.Command_ReclaimNetwork:
-		return reclaimNetworkFromPB(k.ReclaimNetwork)
-	case *ipampb.Command_ReportRevoked:
-		return reportRevokedFromPB(k.ReportRevoked)
-	case *ipampb.Command_ClaimHeld:
-		return claimHeldFromPB(k.ClaimHeld)
-	}
-	return nil
 }

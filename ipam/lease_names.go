@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // leaseNamesLevel is the Level that introduced LeaseNames.
@@ -92,27 +90,6 @@ func (c SetLeaseNames) checkSizes() error {
 		checkSize("list of names", n.Secondary, MaxNameList), checkSize("list of aliases", n.Aliases, MaxNameList),
 		checkSize("project name", n.Project, maxHostname), checkSize("CNI network name", n.CNINetwork, maxHostname),
 		checkSize("list of named ports", n.Ports, MaxNameList), checkSize("host name", n.Hostname, maxHostname))
-}
-
-func (c SetLeaseNames) pb() (*ipampb.Command, error) {
-	owner, err := ownerToPB(c.Owner)
-	n := c.Names
-	return &ipampb.Command{Kind: &ipampb.Command_SetLeaseNames{SetLeaseNames: &ipampb.SetLeaseNames{
-		Fence: fenceToPB(c.Fence), Addr: addrToPB(c.Addr), Owner: owner,
-		Primary: n.Primary, Secondary: n.Secondary, Aliases: n.Aliases, Project: n.Project, CniNetwork: n.CNINetwork, Aaaa: n.AAAA,
-		Ports: n.Ports, HttpProbe: n.HTTPProbe, Hostname: n.Hostname,
-	}}}, err
-}
-
-func setLeaseNamesFromPB(m *ipampb.SetLeaseNames) Command {
-	return SetLeaseNames{
-		Fence: fenceFromPB(m.GetFence()), Addr: addrFromPB(m.GetAddr()), Owner: ownerFromPB(m.GetOwner()),
-		Names: LeaseNames{
-			Primary: m.GetPrimary(), Secondary: m.GetSecondary(), Aliases: m.GetAliases(),
-			Project: m.GetProject(), CNINetwork: m.GetCniNetwork(), AAAA: m.GetAaaa(),
-			Ports: m.GetPorts(), HTTPProbe: m.GetHttpProbe(), Hostname: m.GetHostname(),
-		},
-	}
 }
 
 // LeaseNames returns the names of a lease, or the zero value if no names were set.

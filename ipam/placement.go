@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // placementLevel is the Level that introduced Placement, UpProject.Former and CreateNetwork.Docker.
@@ -107,16 +105,6 @@ func (c SetPlacement) checkSizes() error {
 // growth exists only to make Envelope.Grows return true, so that State.Admit is called for this command. It returns nil
 // because placements have no cluster-wide limit. Admit checks the per-node limit MaxPlacements separately.
 func (c SetPlacement) growth(*State) []growth { return nil }
-
-func (c SetPlacement) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_SetPlacement{SetPlacement: &ipampb.SetPlacement{
-		Node: string(c.Node), Project: c.Project, Joined: c.Joined, Services: c.Services, Named: c.Named, Volumes: c.Volumes, Uses: c.Uses,
-	}}}, nil
-}
-
-func setPlacementFromPB(m *ipampb.SetPlacement) Command {
-	return SetPlacement{Placement{NodeID(m.GetNode()), m.GetProject(), m.GetJoined(), m.GetServices(), m.GetNamed(), m.GetVolumes(), m.GetUses()}}
-}
 
 func (e *encoder) placement(_ placementKey, p Placement) {
 	e.text(string(p.Node))

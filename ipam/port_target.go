@@ -3,8 +3,6 @@ package ipam
 import (
 	"errors"
 	"fmt"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // PortTargetLevel is the Level from which each new port has a pin with a namespace, and may be masqueraded.
@@ -92,21 +90,4 @@ func (t PortTarget) validate() error {
 		return fmt.Errorf("target of a pin on node %.64q", t.Node)
 	}
 	return nil
-}
-
-func portTargetToPB(t PortTarget) *ipampb.PortTarget {
-	if t == (PortTarget{}) {
-		return nil
-	}
-	return &ipampb.PortTarget{
-		Node: t.Node, Project: t.Project, Service: t.Service, Name: t.Name,
-		External: t.External, ByLabel: t.ByLabel, Connected: t.Connected, Namespace: t.Namespace,
-	}
-}
-
-func portTargetFromPB(m *ipampb.PortTarget) PortTarget {
-	return PortTarget{
-		Node: m.GetNode(), Project: m.GetProject(), Service: m.GetService(), Name: m.GetName(),
-		External: m.GetExternal(), ByLabel: m.GetByLabel(), Connected: m.GetConnected(), Namespace: m.GetNamespace(),
-	}
 }

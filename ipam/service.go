@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"net/netip"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // Service is what the owner of an address offers under a name that it shares with others.
@@ -54,25 +52,6 @@ func (c SetService) apply(t *tx) Result {
 	}
 	t.emit(ServicePut{c.Addr})
 	return Result{Addr: c.Addr}
-}
-
-func (c SetService) pb() (*ipampb.Command, error) {
-	owner, err := ownerToPB(c.Owner)
-	return &ipampb.Command{Kind: &ipampb.Command_SetService{SetService: &ipampb.SetService{
-		Fence: fenceToPB(c.Fence), Addr: addrToPB(c.Addr), Owner: owner,
-		Name: c.Name, Port: uint32(c.Port), Ready: c.Ready,
-	}}}, err
-}
-
-func setServiceFromPB(m *ipampb.SetService) Command {
-	c := SetService{
-		Fence: fenceFromPB(m.GetFence()), Addr: addrFromPB(m.GetAddr()), Owner: ownerFromPB(m.GetOwner()),
-		Service: Service{Name: m.GetName(), Port: uint16(m.GetPort()), Ready: m.GetReady()},
-	}
-	if m.GetPort() > 1<<16-1 {
-		c.Addr = netip.Addr{} // refused
-	}
-	return c
 }
 
 // Service returns what the owner of a lease offers; the zero Service: nothing.

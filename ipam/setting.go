@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"strings"
-
-	"stellar.io/stellar/ipam/ipampb"
 )
 
 // The settings of a cluster.
@@ -157,9 +155,3 @@ func (t *tables) checkSettings() error {
 	}
 	return nil
 }
-
-func (c Set) pb() (*ipampb.Command, error) {
-	return &ipampb.Command{Kind: &ipampb.Command_Set{Set: &ipampb.Set{Key: c.Key, Value: c.Value}}}, nil
-}
-
-func setFromPB(m *ipampb.Set) Command { return Set{Key: m.GetKey(), Value: m.GetValue()} }
