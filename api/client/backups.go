@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
+	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
@@ -35,21 +36,19 @@ func (c *Client) RestoreBackup(ctx context.Context, file []byte, s api.RestoreSp
 	if err == nil || errors.Is(err, io.EOF) { // Send returns io.EOF if the agent has already answered.
 		err = answer
 	}
-	return api.RestoredServer{
-		Cluster: m.GetCluster(), Node: m.GetNode(), Address: m.GetAddress(), Generation: m.GetGeneration(), Warnings: m.GetWarnings(), Leader: m.GetLeader(),
-	}, c.fail(ctx, err)
+	return wire.ToRestoredServer(m), c.fail(ctx, err)
 }
 
 // ResetRemoved tells a node that was removed from its cluster to delete its cluster state and restart. It returns false
 // if the node was not removed.
 func (c *Client) ResetRemoved(ctx context.Context) (bool, error) {
 	m, err := c.backups.Reset(ctx, &stellarv1.BackupsResetRequest{})
-	return m.GetStarted(), c.fail(ctx, err)
+	return m.GetStarted(), err
 }
 
 // ResetNode tells a node to delete its cluster state and restart, even if it was not removed. The node's containers
 // lose their networks. The call fails if the node belongs to a working cluster with several nodes.
 func (c *Client) ResetNode(ctx context.Context) error {
 	_, err := c.backups.Reset(ctx, &stellarv1.BackupsResetRequest{Force: true})
-	return c.fail(ctx, err)
+	return err
 }

@@ -80,10 +80,12 @@ func New(address string) (*Client, error) {
 	return c, nil
 }
 
+// newClient passes the error of each unary call through fail. Methods that use streams call fail themselves.
 func newClient(hc connect.HTTPClient, base string, opts ...connect.ClientOption) *Client {
-	opts = append(opts, connect.WithReadMaxBytes(maxResponse))
+	c := new(Client)
+	opts = append(opts, connect.WithReadMaxBytes(maxResponse), rpc.ConvertErrors(c.fail))
 	hc = rpc.HTTPClient{Next: hc, MaxBytes: maxResponse}
-	return &Client{
+	*c = Client{
 		close:        func() {},
 		agent:        stellarv1connect.NewAgentClient(hc, base, opts...),
 		cluster:      stellarv1connect.NewClusterClient(hc, base, opts...),
@@ -104,6 +106,7 @@ func newClient(hc connect.HTTPClient, base string, opts ...connect.ClientOption)
 		services:     stellarv1connect.NewServicesClient(hc, base, opts...),
 		backups:      stellarv1connect.NewBackupsClient(hc, base, opts...),
 	}
+	return c
 }
 
 // Linearizable returns a client, for the same connections, whose reads of nodes,
@@ -162,14 +165,12 @@ func receive[Req, Resp any](ctx context.Context, c *Client, call func(context.Co
 
 // Status judges the node.
 func (c *Client) Status(ctx context.Context) (api.StatusReport, error) {
-	m, err := c.agent.Status(ctx, &stellarv1.StatusRequest{})
-	return wire.ToStatus(m), c.fail(ctx, err)
+	return rpc.Call(ctx, c.agent.Status, &stellarv1.StatusRequest{}, wire.ToStatus)
 }
 
 // Version returns what the agent was built from.
 func (c *Client) Version(ctx context.Context) (api.VersionInfo, error) {
-	m, err := c.agent.Version(ctx, &stellarv1.VersionRequest{})
-	return wire.ToVersion(m), c.fail(ctx, err)
+	return rpc.Call(ctx, c.agent.Version, &stellarv1.VersionRequest{}, wire.ToVersion)
 }
 
 // Events calls each for every event that q asks for. With q.Follow it returns
@@ -183,94 +184,79 @@ func (c *Client) Events(ctx context.Context, q api.EventQuery, each func(api.Eve
 
 // InitCluster makes a new cluster.
 func (c *Client) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster, error) {
-	req := &stellarv1.ClusterInitRequest{SubnetPrefix: int32(s.SubnetPrefix), AllowFrom: string(s.AllowFrom), Ipv6: s.IPv6}
-	if s.IPv6Prefix.IsValid() {
-		req.Ipv6Prefix = s.IPv6Prefix.String()
-	}
-	if s.Network.IsValid() {
-		req.Network = s.Network.String()
-	} else if s.AutoNetwork {
-		req.Network = wire.AutoNetwork
-	}
-	m, err := c.agent.ClusterInit(ctx, req)
-	if err != nil {
-		return api.Cluster{}, c.fail(ctx, err)
-	}
-	return wire.ToCluster(m), nil
+	return rpc.Call(ctx, c.agent.ClusterInit, wire.FromClusterSpec(s), wire.ToCluster)
 }
 
 // Endpoints lists the endpoints of the node, of one containerd namespace or, if
 // that is empty, of all.
 func (c *Client) Endpoints(ctx context.Context, namespace string) ([]api.Endpoint, error) {
 	m, err := c.endpoints.List(ctx, &stellarv1.EndpointsListRequest{Namespace: namespace})
-	return wire.Each(m.GetEndpoints(), wire.ToEndpoint), c.fail(ctx, err)
+	return wire.Each(m.GetEndpoints(), wire.ToEndpoint), err
 }
 
 // AllEndpoints returns the endpoints of every node, and the nodes that did not answer.
 func (c *Client) AllEndpoints(ctx context.Context, namespace string) ([]api.Endpoint, []api.SilentNode, error) {
 	m, err := c.endpoints.List(ctx, &stellarv1.EndpointsListRequest{Namespace: namespace, AllNodes: true})
-	return wire.Each(m.GetEndpoints(), wire.ToEndpoint), wire.Each(m.GetSilent(), wire.ToSilent), c.fail(ctx, err)
+	return wire.Each(m.GetEndpoints(), wire.ToEndpoint), wire.Each(m.GetSilent(), wire.ToSilent), err
 }
 
 // Endpoint returns all about one endpoint.
 func (c *Client) Endpoint(ctx context.Context, ref api.EndpointRef) (api.EndpointDetail, error) {
 	m, err := c.endpoints.Inspect(ctx, &stellarv1.EndpointsInspectRequest{Ref: wire.FromRef(ref)})
-	return wire.ToDetail(m.GetEndpoint()), c.fail(ctx, err)
+	return wire.ToDetail(m.GetEndpoint()), err
 }
 
 // RepairEndpoint makes the agent look at one endpoint now.
 func (c *Client) RepairEndpoint(ctx context.Context, ref api.EndpointRef) (api.Repair, error) {
-	m, err := c.endpoints.Repair(ctx, &stellarv1.EndpointsRepairRequest{Ref: wire.FromRef(ref)})
-	return wire.ToRepair(m), c.fail(ctx, err)
+	return rpc.Call(ctx, c.endpoints.Repair, &stellarv1.EndpointsRepairRequest{Ref: wire.FromRef(ref)}, wire.ToRepair)
 }
 
 // Nodes lists the members of the cluster.
 func (c *Client) Nodes(ctx context.Context) ([]api.Node, error) {
 	m, err := c.nodes.List(ctx, &stellarv1.NodesListRequest{Linearizable: c.linearizable})
-	return wire.Each(m.GetNodes(), wire.ToNode), c.fail(ctx, err)
+	return wire.Each(m.GetNodes(), wire.ToNode), err
 }
 
 // Node returns one member by name, id or beginning of its id.
 func (c *Client) Node(ctx context.Context, name string) (api.Node, error) {
 	m, err := c.nodes.Inspect(ctx, &stellarv1.NodesInspectRequest{Node: name, Linearizable: c.linearizable})
-	return wire.ToNode(m.GetNode()), c.fail(ctx, err)
+	return wire.ToNode(m.GetNode()), err
 }
 
 // Routes lists the routes that Stellar keeps on the node.
 func (c *Client) Routes(ctx context.Context) ([]api.Route, error) {
 	m, err := c.routes.List(ctx, &stellarv1.RoutesListRequest{})
-	return wire.Each(m.GetRoutes(), wire.ToRoute), c.fail(ctx, err)
+	return wire.Each(m.GetRoutes(), wire.ToRoute), err
 }
 
 // Subnets lists the subnets of all networks.
 func (c *Client) Subnets(ctx context.Context) ([]api.Subnet, error) {
 	m, err := c.ipam.ListSubnets(ctx, &stellarv1.IpamListSubnetsRequest{Linearizable: c.linearizable})
-	return wire.Each(m.GetSubnets(), wire.ToSubnet), c.fail(ctx, err)
+	return wire.Each(m.GetSubnets(), wire.ToSubnet), err
 }
 
 // Address returns everything about one address.
 func (c *Client) Address(ctx context.Context, a netip.Addr) (api.Address, error) {
 	m, err := c.ipam.Show(ctx, &stellarv1.IpamShowRequest{Address: a.String(), Linearizable: c.linearizable})
-	return wire.ToAddress(m.GetAddress()), c.fail(ctx, err)
+	return wire.ToAddress(m.GetAddress()), err
 }
 
 // Reserve keeps a block from being handed out.
 func (c *Client) Reserve(ctx context.Context, r api.Reservation) error {
 	_, err := c.ipam.Reserve(ctx, &stellarv1.IpamReserveRequest{Target: r.Prefix.String(), Reason: r.Reason})
-	return c.fail(ctx, err)
+	return err
 }
 
 // Release lets go of a reservation or a lease and says which it was.
 func (c *Client) Release(ctx context.Context, r api.Release) (string, error) {
 	m, err := c.ipam.Release(ctx, &stellarv1.IpamReleaseRequest{Target: r.Prefix.String(), Owner: wire.FromOwner(r.Owner)})
-	return m.GetReleased(), c.fail(ctx, err)
+	return m.GetReleased(), err
 }
 
 // CheckIpam compares leases, journal, kernel and containerd: of the answering node
 // alone, or of every node of its cluster.
 func (c *Client) CheckIpam(ctx context.Context, thisNode bool) (api.IpamReport, error) {
-	m, err := c.ipam.Check(ctx, &stellarv1.IpamCheckRequest{ThisNode: thisNode})
-	return wire.ToReport(m), c.fail(ctx, err)
+	return rpc.Call(ctx, c.ipam.Check, &stellarv1.IpamCheckRequest{ThisNode: thisNode}, wire.ToReport)
 }
 
 // dialError tells a failed connection from a failed call.

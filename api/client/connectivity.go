@@ -64,7 +64,7 @@ func (c *Client) lend(ctx context.Context, req *stellarv1.ConnectivityLendReques
 // GiveBackEndpoints ends a loan and returns when nothing is left of it.
 func (c *Client) GiveBackEndpoints(ctx context.Context, loan string) error {
 	_, err := c.connectivity.GiveBack(ctx, &stellarv1.ConnectivityGiveBackRequest{Loan: loan})
-	return c.fail(ctx, err)
+	return err
 }
 
 // ProbePaths has the node try paths and calls do with what came of each, in no order.

@@ -11,7 +11,7 @@ import (
 // that is not empty, was set.
 func (c *Client) LogLevel(ctx context.Context, level string) (now, before string, err error) {
 	m, err := c.debug.LogLevel(ctx, &stellarv1.DebugLogLevelRequest{Level: level})
-	return m.GetLevel(), m.GetBefore(), c.fail(ctx, err)
+	return m.GetLevel(), m.GetBefore(), err
 }
 
 // Bugreport returns the files that only the agent itself can tell. Those that came

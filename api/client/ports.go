@@ -12,18 +12,18 @@ import (
 // AddPortForward forwards a port of one node to a container on any node.
 func (c *Client) AddPortForward(ctx context.Context, s api.PortForwardSpec) (api.PortForward, error) {
 	m, err := c.ports.Add(ctx, wire.FromPortForwardSpec(s))
-	return wire.ToPortForward(m.GetPort()), c.fail(ctx, err)
+	return wire.ToPortForward(m.GetPort()), err
 }
 
 // PortForwards lists the forwarded ports of all nodes.
 func (c *Client) PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error) {
 	m, err := c.ports.List(ctx, wire.FromPortForwardQuery(q))
-	return wire.Each(m.GetPorts(), wire.ToPortForward), c.fail(ctx, err)
+	return wire.Each(m.GetPorts(), wire.ToPortForward), err
 }
 
 // RemovePortForward closes a forwarded port. node and port have the same syntax as in api.PortForwardSpec. The result's
 // Problem is set if the node has not confirmed the removal.
 func (c *Client) RemovePortForward(ctx context.Context, node, port string) (api.PortForward, error) {
 	m, err := c.ports.Remove(ctx, &stellarv1.PortsRemoveRequest{Node: strings.ToValidUTF8(node, "?"), Port: strings.ToValidUTF8(port, "?")})
-	return wire.ToPortForward(m.GetPort()), c.fail(ctx, err)
+	return wire.ToPortForward(m.GetPort()), err
 }

@@ -15,51 +15,49 @@ import (
 // RaftPeers lists the servers of Raft.
 func (c *Client) RaftPeers(ctx context.Context) ([]api.RaftPeer, error) {
 	m, err := c.raft.Peers(ctx, &stellarv1.RaftPeersRequest{})
-	return wire.Each(m.GetPeers(), wire.ToPeer), c.fail(ctx, err)
+	return wire.Each(m.GetPeers(), wire.ToPeer), err
 }
 
 // RaftStats returns the condition of Raft on the node.
 func (c *Client) RaftStats(ctx context.Context) (api.RaftStats, error) {
-	m, err := c.raft.Stats(ctx, &stellarv1.RaftStatsRequest{})
-	return wire.ToRaftStats(m), c.fail(ctx, err)
+	return rpc.Call(ctx, c.raft.Stats, &stellarv1.RaftStatsRequest{}, wire.ToRaftStats)
 }
 
 // ReplicaState returns how current the node's replica is. It needs no leader.
 func (c *Client) ReplicaState(ctx context.Context) (api.ReplicaState, error) {
 	m, err := c.raft.Stats(ctx, &stellarv1.RaftStatsRequest{ReplicaOnly: true})
-	return api.ReplicaState(m.GetReplica()), c.fail(ctx, err)
+	return api.ReplicaState(m.GetReplica()), err
 }
 
 // RaftHash returns the hash of the node's replicated state, at 0 of the present
 // one, else once it is at that index.
 func (c *Client) RaftHash(ctx context.Context, at uint64) (api.RaftHash, error) {
-	m, err := c.raft.Hash(ctx, &stellarv1.RaftHashRequest{At: at})
-	return wire.ToRaftHash(m), c.fail(ctx, err)
+	return rpc.Call(ctx, c.raft.Hash, &stellarv1.RaftHashRequest{At: at}, wire.ToRaftHash)
 }
 
 // TransferLeader has another node lead, name "" the best one, and returns who
 // leads then.
 func (c *Client) TransferLeader(ctx context.Context, name string) (string, error) {
 	m, err := c.raft.TransferLeader(ctx, &stellarv1.RaftTransferLeaderRequest{Node: name})
-	return m.GetLeader(), c.fail(ctx, err)
+	return m.GetLeader(), err
 }
 
 // PromotePeer makes a server a voter.
 func (c *Client) PromotePeer(ctx context.Context, r api.RaftChange) (api.RaftPeer, error) {
 	m, err := c.raft.Promote(ctx, &stellarv1.RaftPromoteRequest{Node: r.Node, Force: r.Force})
-	return wire.ToPeer(m.GetPeer()), c.fail(ctx, err)
+	return wire.ToPeer(m.GetPeer()), err
 }
 
 // DemotePeer takes a server's vote.
 func (c *Client) DemotePeer(ctx context.Context, r api.RaftChange) (api.RaftPeer, error) {
 	m, err := c.raft.Demote(ctx, &stellarv1.RaftDemoteRequest{Node: r.Node, Force: r.Force})
-	return wire.ToPeer(m.GetPeer()), c.fail(ctx, err)
+	return wire.ToPeer(m.GetPeer()), err
 }
 
 // RemovePeer takes a server out of Raft.
 func (c *Client) RemovePeer(ctx context.Context, r api.RaftChange) (api.RaftPeer, error) {
 	m, err := c.raft.Remove(ctx, &stellarv1.RaftRemoveRequest{Node: r.Node, Force: r.Force})
-	return wire.ToPeer(m.GetPeer()), c.fail(ctx, err)
+	return wire.ToPeer(m.GetPeer()), err
 }
 
 // SaveSnapshot writes a snapshot of the committed state to w. Only without an
@@ -98,7 +96,7 @@ func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader, o api.Restore
 	})
 	src := &source{Reader: r}
 	if o != (api.RestoreOptions{}) {
-		options := &stellarv1.RestoreOptions{DryRun: o.DryRun, Exact: o.Exact}
+		options := wire.FromRestoreOptions(o)
 		err = stream.Send(&stellarv1.RaftSnapshotRestoreRequest{Part: &stellarv1.RaftSnapshotRestoreRequest_Options{Options: options}})
 	}
 	if err == nil {

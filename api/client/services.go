@@ -5,12 +5,12 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
 // Services lists the services of a compose project on all nodes. An empty project selects all projects.
 func (c *Client) Services(ctx context.Context, project string) (api.ServiceList, error) {
-	m, err := c.services.List(ctx, &stellarv1.ServicesListRequest{Project: strings.ToValidUTF8(project, "?")})
-	return wire.ToServiceList(m), c.fail(ctx, err)
+	return rpc.Call(ctx, c.services.List, &stellarv1.ServicesListRequest{Project: strings.ToValidUTF8(project, "?")}, wire.ToServiceList)
 }

@@ -20,5 +20,5 @@ func (c *Client) ChangeSetting(ctx context.Context, s api.Setting) ([]api.Settin
 
 func (c *Client) settings(ctx context.Context, m *stellarv1.ClusterSettingsRequest) ([]api.Setting, error) {
 	answer, err := c.cluster.Settings(ctx, m)
-	return wire.Each(answer.GetSettings(), wire.ToSetting), c.fail(ctx, err)
+	return wire.Each(answer.GetSettings(), wire.ToSetting), err
 }

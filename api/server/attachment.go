@@ -43,11 +43,11 @@ func (h endpointsHandler) Attach(ctx context.Context, m *stellarv1.EndpointsAtta
 		r.Ref, err = h.resolveContainer(ctx, r.Ref)
 	}
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	e, err := h.backend.Attach(ctx, r)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "endpoint attached on request", "endpoint", r.Ref.String(), "ip", e.Address)
 	return &stellarv1.EndpointsAttachResponse{Endpoint: wire.FromEndpoint(e)}, nil
@@ -56,11 +56,11 @@ func (h endpointsHandler) Attach(ctx context.Context, m *stellarv1.EndpointsAtta
 func (h endpointsHandler) Detach(ctx context.Context, m *stellarv1.EndpointsDetachRequest) (*stellarv1.EndpointsDetachResponse, error) {
 	ref, err := h.resolveDetach(ctx, wire.ToRef(m.GetRef()))
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	e, err := h.backend.Detach(ctx, ref)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "endpoint detached on request", "endpoint", ref.String(), "ip", e.Address)
 	return &stellarv1.EndpointsDetachResponse{Endpoint: wire.FromEndpoint(e)}, nil
@@ -115,35 +115,34 @@ type attachmentsHandler struct{ *Server }
 
 func (h attachmentsHandler) Add(ctx context.Context, m *stellarv1.AttachmentsAddRequest) (*stellarv1.AttachmentsAddResponse, error) {
 	if err := checkAddress(m.GetAddress()); err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
-	r, err := h.backend.AddAttachment(ctx, wire.ToAttachmentSpec(m))
-	return wire.FromAttachmentResult(r), rpc.Error(err)
+	return rpc.Call(ctx, h.backend.AddAttachment, wire.ToAttachmentSpec(m), wire.FromAttachmentResult)
 }
 
 func (h attachmentsHandler) Del(ctx context.Context, m *stellarv1.AttachmentsDelRequest) (*stellarv1.AttachmentsDelResponse, error) {
 	found, err := h.backend.DelAttachment(ctx, wire.ToAttachment(m.GetAttachment(), m.GetIpamOnly()))
-	return &stellarv1.AttachmentsDelResponse{Found: found}, rpc.Error(err)
+	return &stellarv1.AttachmentsDelResponse{Found: found}, err
 }
 
 func (h attachmentsHandler) Check(ctx context.Context, m *stellarv1.AttachmentsCheckRequest) (*stellarv1.AttachmentsCheckResponse, error) {
 	if err := checkAddress(m.GetAddress()); err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	err := h.backend.CheckAttachment(ctx, wire.ToAttachmentCheck(m))
-	return &stellarv1.AttachmentsCheckResponse{}, rpc.Error(err)
+	return &stellarv1.AttachmentsCheckResponse{}, err
 }
 
 func (h attachmentsHandler) Ready(ctx context.Context, _ *stellarv1.AttachmentsReadyRequest) (*stellarv1.AttachmentsReadyResponse, error) {
 	err := h.backend.AttachmentsReady(ctx)
-	return &stellarv1.AttachmentsReadyResponse{}, rpc.Error(err)
+	return &stellarv1.AttachmentsReadyResponse{}, err
 }
 
 func (h attachmentsHandler) Collect(ctx context.Context, m *stellarv1.AttachmentsCollectRequest) (*stellarv1.AttachmentsCollectResponse, error) {
 	valid := wire.Each(m.GetValid(), func(a *stellarv1.Attachment) api.Attachment { return wire.ToAttachment(a, m.GetIpamOnly()) })
 	collected, err := h.backend.CollectAttachments(ctx, m.GetNetwork(), m.GetIpamOnly(), valid)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if len(collected) > 0 {
 		h.audit(ctx, "attachments collected", "network", m.GetNetwork(), "collected", collected)
@@ -152,11 +151,10 @@ func (h attachmentsHandler) Collect(ctx context.Context, m *stellarv1.Attachment
 }
 
 func (h attachmentsHandler) Asked(ctx context.Context, m *stellarv1.AttachmentsAskedRequest) (*stellarv1.AttachmentsAskedResponse, error) {
-	a, err := h.backend.Asked(ctx, api.ContainerRef{Namespace: m.GetNamespace(), Container: m.GetContainer()})
-	return wire.FromAsked(a), rpc.Error(err)
+	return rpc.Call(ctx, h.backend.Asked, api.ContainerRef{Namespace: m.GetNamespace(), Container: m.GetContainer()}, wire.FromAsked)
 }
 
 func (h attachmentsHandler) Await(ctx context.Context, m *stellarv1.AttachmentsAwaitRequest) (*stellarv1.AttachmentsAwaitResponse, error) {
 	a, err := h.backend.AwaitEndpoint(ctx, api.ContainerRef{Namespace: m.GetNamespace(), Container: m.GetContainer()}, int(m.GetPid()))
-	return wire.FromAwaited(a), rpc.Error(err)
+	return wire.FromAwaited(a), err
 }

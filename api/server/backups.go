@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
+	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
@@ -36,7 +37,7 @@ type backupsHandler struct{ *Server }
 func (h backupsHandler) authorize(ctx context.Context) (Backups, error) {
 	_, forwarded := Forwarded(ctx)
 	if p := peerOf(ctx); forwarded || p.uid != 0 && p.uid != os.Geteuid() {
-		return nil, rpc.Error(rpc.NeedsRoot("only root may save or replace this node's keys").WithHint("run it as root"))
+		return nil, rpc.NeedsRoot("only root may save or replace this node's keys").WithHint("run it as root")
 	}
 	return h.backend, nil
 }
@@ -44,7 +45,7 @@ func (h backupsHandler) authorize(ctx context.Context) (Backups, error) {
 func (h backupsHandler) Save(ctx context.Context, _ *stellarv1.BackupsSaveRequest, out *connect.ServerStream[stellarv1.BackupsSaveResponse]) error {
 	b, err := h.authorize(ctx)
 	if err != nil {
-		return err
+		return rpc.Error(err)
 	}
 	w := rpc.NewChunkWriter(func(p []byte) error { return out.Send(&stellarv1.BackupsSaveResponse{Chunk: p}) })
 	if err := b.SaveBackup(ctx, w); err != nil {
@@ -60,7 +61,7 @@ func (h backupsHandler) Save(ctx context.Context, _ *stellarv1.BackupsSaveReques
 func (h backupsHandler) Restore(ctx context.Context, in *connect.ClientStream[stellarv1.BackupsRestoreRequest]) (*stellarv1.BackupsRestoreResponse, error) {
 	b, err := h.authorize(ctx)
 	if err != nil {
-		return nil, err
+		return nil, rpc.Error(err)
 	}
 	if !in.Receive() {
 		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "no backup was sent"))
@@ -82,9 +83,7 @@ func (h backupsHandler) Restore(ctx context.Context, in *connect.ClientStream[st
 	if out.Leader == "" {
 		h.audit(ctx, "server restored on request", "cluster", out.Cluster, "node", out.Node, "generation", out.Generation)
 	}
-	return &stellarv1.BackupsRestoreResponse{
-		Cluster: out.Cluster, Node: out.Node, Address: out.Address, Generation: out.Generation, Warnings: out.Warnings, Leader: out.Leader,
-	}, nil
+	return wire.FromRestoredServer(out), nil
 }
 
 func (h backupsHandler) Reset(ctx context.Context, r *stellarv1.BackupsResetRequest) (*stellarv1.BackupsResetResponse, error) {
@@ -99,7 +98,7 @@ func (h backupsHandler) Reset(ctx context.Context, r *stellarv1.BackupsResetRequ
 		started, err = b.ResetRemoved(ctx)
 	}
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if started {
 		h.audit(ctx, "node reset on request")

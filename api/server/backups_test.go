@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/peerapi"
 )
 
@@ -37,7 +38,7 @@ func TestBackupsAreForRoot(t *testing.T) {
 	} {
 		_, restore := h.Restore(ctx, nil)
 		_, reset := h.Reset(ctx, nil)
-		for _, err := range []error{h.Save(ctx, nil, nil), restore, reset} {
+		for _, err := range []error{h.Save(ctx, nil, nil), restore, rpc.Error(reset)} {
 			if connect.CodeOf(err) != connect.CodePermissionDenied {
 				t.Errorf("%s: %v", who, err)
 			}

@@ -29,10 +29,9 @@ type checkHandler struct{ *Server }
 func (h checkHandler) Check(ctx context.Context, m *stellarv1.CheckRequest) (*stellarv1.CheckResponse, error) {
 	if m.GetOnlyPorts() {
 		found, err := h.backend.CheckPorts(ctx)
-		return wire.FromCheck(api.CheckReport{Items: found}), rpc.Error(err)
+		return wire.FromCheck(api.CheckReport{Items: found}), err
 	}
-	r, err := h.backend.CheckHost(ctx, m.GetAllNodes())
-	return wire.FromCheck(r), rpc.Error(err)
+	return rpc.Call(ctx, h.backend.CheckHost, m.GetAllNodes(), wire.FromCheck)
 }
 
 func (h checkHandler) Now(context.Context, *stellarv1.NowRequest) (*stellarv1.NowResponse, error) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
@@ -29,11 +28,11 @@ type clusterHandler struct{ *Server }
 func (h clusterHandler) Join(ctx context.Context, m *stellarv1.ClusterJoinRequest) (*stellarv1.ClusterJoinResponse, error) {
 	s := wire.ToJoinSpec(m)
 	if err := checkJoin(s); err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	j, err := h.backend.JoinCluster(ctx, s)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if j.Changed {
 		h.audit(ctx, "joined a cluster on request", "cluster", j.Cluster, "address", s.Address, "subnet", j.Subnet, "role", j.Role, "replace", s.Replace)
@@ -61,7 +60,7 @@ func checkJoin(s api.JoinSpec) error {
 func (h clusterHandler) Leave(ctx context.Context, m *stellarv1.ClusterLeaveRequest) (*stellarv1.ClusterLeaveResponse, error) {
 	r, err := h.backend.LeaveCluster(ctx, m.GetForce())
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "left the cluster on request", "force", m.GetForce(), "subnet", r.Subnet, "subnet_state", r.SubnetState)
 	return &stellarv1.ClusterLeaveResponse{Removal: wire.FromRemoval(r)}, nil
@@ -70,21 +69,21 @@ func (h clusterHandler) Leave(ctx context.Context, m *stellarv1.ClusterLeaveRequ
 func (h clusterHandler) CreateToken(ctx context.Context, m *stellarv1.ClusterCreateTokenRequest) (*stellarv1.ClusterCreateTokenResponse, error) {
 	s := wire.ToTokenSpec(m)
 	if s.Role != api.RoleServer && s.Role != api.RoleNode {
-		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "role %s is neither server nor node", quoted(s.Role)))
+		return nil, api.Errorf(api.CodeInvalid, "role %s is neither server nor node", quoted(s.Role))
 	}
 	if s.TTL < minTTL || s.TTL > maxTTL {
-		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "invalid token lifetime %s: must be between %s and %s", s.TTL, minTTL, maxTTL))
+		return nil, api.Errorf(api.CodeInvalid, "invalid token lifetime %s: must be between %s and %s", s.TTL, minTTL, maxTTL)
 	}
 	if s.Replace != "" {
 		n, err := nodesHandler(h).resolve(ctx, s.Replace)
 		if err != nil {
-			return nil, rpc.Error(err)
+			return nil, err
 		}
 		s.Replace = n.ID
 	}
 	t, err := h.backend.CreateToken(ctx, s)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "token created on request", "token", t.ID, "role", t.Role, "expires", t.Expires, "replaces", t.Replaces)
 	return wire.FromNewToken(t), nil
@@ -95,16 +94,16 @@ func (h clusterHandler) ListTokens(ctx context.Context, _ *stellarv1.ClusterList
 	all = slices.SortedFunc(slices.Values(all), func(a, b api.Token) int {
 		return cmp.Or(a.Expires.Compare(b.Expires), cmp.Compare(a.ID, b.ID))
 	})
-	return &stellarv1.ClusterListTokensResponse{Tokens: wire.Each(all, wire.FromToken)}, rpc.Error(err)
+	return &stellarv1.ClusterListTokensResponse{Tokens: wire.Each(all, wire.FromToken)}, err
 }
 
 func (h clusterHandler) RevokeToken(ctx context.Context, m *stellarv1.ClusterRevokeTokenRequest) (*stellarv1.ClusterRevokeTokenResponse, error) {
 	if len(m.GetId()) == 0 || len(m.GetId()) > maxTokenID {
-		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "invalid token ID").WithHint("`stellar cluster token ls` shows the IDs"))
+		return nil, api.Errorf(api.CodeInvalid, "invalid token ID").WithHint("`stellar cluster token ls` shows the IDs")
 	}
 	t, err := h.backend.RevokeToken(ctx, m.GetId())
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "token revoked on request", "token", t.ID)
 	return &stellarv1.ClusterRevokeTokenResponse{Token: wire.FromToken(t)}, nil
@@ -117,7 +116,7 @@ const maxTokenID = 16
 func (h clusterHandler) EndReclaim(ctx context.Context, _ *stellarv1.ClusterEndReclaimRequest) (*stellarv1.ClusterEndReclaimResponse, error) {
 	g, err := h.backend.EndReclaim(ctx)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "re-claim ended on request", "generation", g)
 	return &stellarv1.ClusterEndReclaimResponse{Generation: g}, nil

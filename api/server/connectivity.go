@@ -103,7 +103,7 @@ func (h connectivityHandler) Lend(ctx context.Context, m *stellarv1.Connectivity
 
 func (h connectivityHandler) GiveBack(ctx context.Context, m *stellarv1.ConnectivityGiveBackRequest) (*stellarv1.ConnectivityGiveBackResponse, error) {
 	err := h.backend.GiveBackEndpoints(ctx, m.GetLoan())
-	return &stellarv1.ConnectivityGiveBackResponse{}, rpc.Error(err)
+	return &stellarv1.ConnectivityGiveBackResponse{}, err
 }
 
 func (h connectivityHandler) Probe(ctx context.Context, m *stellarv1.ConnectivityProbeRequest, out *connect.ServerStream[stellarv1.ConnectivityProbeResponse]) error {

@@ -25,7 +25,7 @@ type debugHandler struct{ *Server }
 func (h debugHandler) LogLevel(ctx context.Context, m *stellarv1.DebugLogLevelRequest) (*stellarv1.DebugLogLevelResponse, error) {
 	now, before, err := h.backend.LogLevel(ctx, m.GetLevel())
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if m.GetLevel() != "" {
 		h.audit(ctx, "log level changed on request", "level", now, "before", before)

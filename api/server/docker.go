@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
@@ -30,7 +29,7 @@ func (h dockerHandler) Connect(ctx context.Context, m *stellarv1.DockerConnectRe
 	if names := changedDockerNetworks(result); len(names) > 0 && !m.GetDryRun() {
 		h.audit(ctx, "Docker networks connected on request", "networks", names)
 	}
-	return wire.FromDockerConnectionResult(result), rpc.Error(err)
+	return wire.FromDockerConnectionResult(result), err
 }
 
 func (h dockerHandler) Disconnect(ctx context.Context, m *stellarv1.DockerDisconnectRequest) (*stellarv1.DockerConnectResponse, error) {
@@ -38,7 +37,7 @@ func (h dockerHandler) Disconnect(ctx context.Context, m *stellarv1.DockerDiscon
 	if names := changedDockerNetworks(result); len(names) > 0 && !m.GetDryRun() {
 		h.audit(ctx, "Docker networks disconnected on request", "networks", names)
 	}
-	return wire.FromDockerConnectionResult(result), rpc.Error(err)
+	return wire.FromDockerConnectionResult(result), err
 }
 
 func changedDockerNetworks(result api.DockerConnectionResult) (names []string) {
@@ -52,5 +51,5 @@ func changedDockerNetworks(result api.DockerConnectionResult) (names []string) {
 
 func (h dockerHandler) List(ctx context.Context, m *stellarv1.DockerListRequest) (*stellarv1.DockerListResponse, error) {
 	list, err := h.backend.ListDocker(ctx, m.GetHostNetworkId())
-	return &stellarv1.DockerListResponse{Networks: wire.Each(list, wire.FromDockerNetwork)}, rpc.Error(err)
+	return &stellarv1.DockerListResponse{Networks: wire.Each(list, wire.FromDockerNetwork)}, err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
@@ -22,7 +21,7 @@ type ExternalServices interface {
 func (h servicesHandler) AddExternal(ctx context.Context, m *stellarv1.ServicesAddExternalRequest) (*stellarv1.ServicesAddExternalResponse, error) {
 	change, err := h.backend.AddExternalService(ctx, wire.ToExternalServiceSpec(m))
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if !m.GetDryRun() {
 		h.audit(ctx, "external service added on request", "name", change.Name, "network", change.Network, "target", change.Target, "ports", change.Ports)
@@ -33,7 +32,7 @@ func (h servicesHandler) AddExternal(ctx context.Context, m *stellarv1.ServicesA
 func (h servicesHandler) RemoveExternal(ctx context.Context, m *stellarv1.ServicesRemoveExternalRequest) (*stellarv1.ServicesRemoveExternalResponse, error) {
 	removed, err := h.backend.RemoveExternalService(ctx, m.GetName(), m.GetDryRun())
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if !m.GetDryRun() {
 		h.audit(ctx, "external service removed on request", "name", removed.Name)

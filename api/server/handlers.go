@@ -14,7 +14,6 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/ula"
-	"stellar.io/stellar/ipam"
 )
 
 // The handlers translate, resolve names, sort lists and log who changed what;
@@ -24,14 +23,12 @@ type agentHandler struct{ *Server }
 
 func (h agentHandler) Status(ctx context.Context, _ *stellarv1.StatusRequest) (*stellarv1.StatusResponse, error) {
 	r, err := h.backend.Status(ctx)
-	return wire.FromStatus(r), rpc.Error(err)
+	return wire.FromStatus(r), err
 }
 
 func (h agentHandler) Version(ctx context.Context, _ *stellarv1.VersionRequest) (*stellarv1.VersionResponse, error) {
 	v, err := h.backend.Version(ctx)
-	m := wire.FromVersion(v)
-	m.Level = ipam.Level
-	return m, rpc.Error(err)
+	return wire.FromVersion(v), err
 }
 
 func (h agentHandler) Events(ctx context.Context, m *stellarv1.EventsRequest, out *connect.ServerStream[stellarv1.EventsResponse]) error {
@@ -88,28 +85,28 @@ func (h agentHandler) eventQuery(ctx context.Context, m *stellarv1.EventsRequest
 }
 
 func (h agentHandler) ClusterInit(ctx context.Context, m *stellarv1.ClusterInitRequest) (*stellarv1.ClusterInitResponse, error) {
-	spec := api.ClusterSpec{SubnetPrefix: int(m.GetSubnetPrefix()), IPv6: m.GetIpv6(), AutoNetwork: m.GetNetwork() == wire.AutoNetwork}
+	spec := wire.ToClusterSpec(m)
 	if m.GetNetwork() != "" && !spec.AutoNetwork {
 		p, err := api.ParseTarget(m.GetNetwork())
 		if err != nil {
-			return nil, rpc.Error(err)
+			return nil, err
 		}
 		spec.Network = p
 	}
 	if m.GetIpv6Prefix() != "" {
 		p, err := ula.Parse(m.GetIpv6Prefix())
 		if err != nil {
-			return nil, rpc.Error(api.Errorf(api.CodeInvalid, "%w", err))
+			return nil, api.Errorf(api.CodeInvalid, "%w", err)
 		}
 		spec.IPv6Prefix = p.Prefix()
 	}
 	var err error
 	if spec.AllowFrom, err = parseAllowFrom(m.GetAllowFrom()); err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	c, err := h.backend.InitCluster(ctx, spec)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if c.Changed {
 		h.audit(ctx, "cluster initialised", "cluster", c.Cluster, "network", c.Network, "allow_from", c.AllowFrom)
@@ -122,13 +119,13 @@ type endpointsHandler struct{ *Server }
 func (h endpointsHandler) List(ctx context.Context, m *stellarv1.EndpointsListRequest) (*stellarv1.EndpointsListResponse, error) {
 	all, err := h.backend.Endpoints(ctx)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	answer := &stellarv1.EndpointsListResponse{}
 	if _, forwarded := Forwarded(ctx); m.GetAllNodes() && !forwarded {
 		others, silent, err := h.backend.EndpointsElsewhere(ctx)
 		if err != nil {
-			return nil, rpc.Error(err)
+			return nil, err
 		}
 		all = slices.Concat(all, others)
 		answer.AllNodes, answer.Silent = true, wire.Each(silent, wire.FromSilent)
@@ -157,20 +154,20 @@ func (h endpointsHandler) resolve(ctx context.Context, m *stellarv1.EndpointRef)
 func (h endpointsHandler) Inspect(ctx context.Context, m *stellarv1.EndpointsInspectRequest) (*stellarv1.EndpointsInspectResponse, error) {
 	ref, err := h.resolve(ctx, m.GetRef())
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	d, err := h.backend.Endpoint(ctx, ref)
-	return &stellarv1.EndpointsInspectResponse{Endpoint: wire.FromDetail(d)}, rpc.Error(err)
+	return &stellarv1.EndpointsInspectResponse{Endpoint: wire.FromDetail(d)}, err
 }
 
 func (h endpointsHandler) Repair(ctx context.Context, m *stellarv1.EndpointsRepairRequest) (*stellarv1.EndpointsRepairResponse, error) {
 	ref, err := h.resolve(ctx, m.GetRef())
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	r, err := h.backend.RepairEndpoint(ctx, ref)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "endpoint repaired on request", "endpoint", ref.String(), "repaired", r.Repaired)
 	return wire.FromRepair(r), nil

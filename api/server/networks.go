@@ -3,11 +3,9 @@ package server
 import (
 	"cmp"
 	"context"
-	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 	"stellar.io/stellar/ipam"
@@ -36,7 +34,7 @@ type networksHandler struct{ *Server }
 // detail answers with a network in order.
 func detail(d api.NetworkDetail, err error) (*stellarv1.NetworksInspectResponse, error) {
 	slices.SortFunc(d.Members, func(a, b api.NetworkNode) int { return cmp.Compare(a.Node, b.Node) })
-	return wire.FromNetworkDetail(d), rpc.Error(err)
+	return wire.FromNetworkDetail(d), err
 }
 
 // parseAllowFrom returns the canonical form of a request's allow_from, which may be empty.
@@ -49,12 +47,12 @@ func parseAllowFrom(text string) (ipam.AllowFrom, error) {
 
 func (h networksHandler) Create(ctx context.Context, m *stellarv1.NetworksCreateRequest) (*stellarv1.NetworksInspectResponse, error) {
 	s := wire.ToNetworkSpec(m)
-	if _, err := netip.ParsePrefix(m.GetSubnet()); err != nil && m.GetSubnet() != "" {
-		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "invalid subnet %s: use a prefix like 172.31.0.0/20", quoted(m.GetSubnet())))
+	if m.GetSubnet() != "" && !s.Subnet.IsValid() {
+		return nil, api.Errorf(api.CodeInvalid, "invalid subnet %s: use a prefix like 172.31.0.0/20", quoted(m.GetSubnet()))
 	}
 	var err error
 	if s.AllowFrom, err = parseAllowFrom(m.GetAllowFrom()); err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	d, err := h.backend.CreateNetwork(ctx, s)
 	if err == nil {
@@ -66,7 +64,7 @@ func (h networksHandler) Create(ctx context.Context, m *stellarv1.NetworksCreate
 func (h networksHandler) List(ctx context.Context, _ *stellarv1.NetworksListRequest) (*stellarv1.NetworksListResponse, error) {
 	all, grants, err := h.backend.Networks(ctx)
 	slices.SortFunc(all, func(a, b api.Network) int { return cmp.Compare(a.Name, b.Name) })
-	return &stellarv1.NetworksListResponse{Networks: wire.Each(all, wire.FromNetwork), Grants: wire.Each(grants, wire.FromNetworkGrant)}, rpc.Error(err)
+	return &stellarv1.NetworksListResponse{Networks: wire.Each(all, wire.FromNetwork), Grants: wire.Each(grants, wire.FromNetworkGrant)}, err
 }
 
 func (h networksHandler) Inspect(ctx context.Context, m *stellarv1.NetworksInspectRequest) (*stellarv1.NetworksInspectResponse, error) {
@@ -74,13 +72,13 @@ func (h networksHandler) Inspect(ctx context.Context, m *stellarv1.NetworksInspe
 }
 
 func (h networksHandler) Set(ctx context.Context, m *stellarv1.NetworksSetRequest) (*stellarv1.NetworksInspectResponse, error) {
-	c := api.NetworkChange{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), SubnetPrefix: int(m.GetSubnetPrefix()), Discovery: m.Discovery, Exit: m.Exit}
+	c := wire.ToNetworkChange(m)
 	var err error
 	if c.AllowFrom, err = parseAllowFrom(m.GetAllowFrom()); err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
-	if c.AddSubnet, err = netip.ParsePrefix(m.GetAddSubnet()); err != nil && m.GetAddSubnet() != "" {
-		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "invalid subnet %s: use a prefix like 172.31.0.0/20", quoted(m.GetAddSubnet())))
+	if m.GetAddSubnet() != "" && !c.AddSubnet.IsValid() {
+		return nil, api.Errorf(api.CodeInvalid, "invalid subnet %s: use a prefix like 172.31.0.0/20", quoted(m.GetAddSubnet()))
 	}
 	d, err := h.backend.SetNetwork(ctx, c)
 	if err == nil {
@@ -91,7 +89,7 @@ func (h networksHandler) Set(ctx context.Context, m *stellarv1.NetworksSetReques
 
 func (h networksHandler) Remove(ctx context.Context, m *stellarv1.NetworksRemoveRequest) (*stellarv1.NetworksRemoveResponse, error) {
 	if err := h.backend.RemoveNetwork(ctx, m.GetName(), m.GetForce()); err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "network removed on request", "network", m.GetName(), "force", m.GetForce())
 	return &stellarv1.NetworksRemoveResponse{}, nil
@@ -108,7 +106,7 @@ func (h networksHandler) Deny(ctx context.Context, m *stellarv1.NetworksDenyRequ
 func (h networksHandler) grant(ctx context.Context, m *stellarv1.NetworkGrant, what string, do func(context.Context, ipam.Grant) (api.NetworkDetail, error)) (*stellarv1.NetworksInspectResponse, error) {
 	g, err := wire.ToNetworkGrant(m).Grant()
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	d, err := do(ctx, g)
 	if err == nil {
@@ -119,5 +117,5 @@ func (h networksHandler) grant(ctx context.Context, m *stellarv1.NetworkGrant, w
 
 func (h networksHandler) InForce(ctx context.Context, m *stellarv1.NetworksInForceRequest) (*stellarv1.NetworksInForceResponse, error) {
 	index, problem, err := h.backend.NetworksInForce(ctx, m.GetIndex())
-	return &stellarv1.NetworksInForceResponse{Index: index, Problem: problem}, rpc.Error(err)
+	return &stellarv1.NetworksInForceResponse{Index: index, Problem: problem}, err
 }

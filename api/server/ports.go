@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 	"stellar.io/stellar/ipam"
@@ -30,7 +29,7 @@ type portsHandler struct{ *Server }
 func (h portsHandler) Add(ctx context.Context, m *stellarv1.PortsAddRequest) (*stellarv1.PortsAddResponse, error) {
 	f, err := h.backend.AddPortForward(ctx, wire.ToPortForwardSpec(m))
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if !m.GetDryRun() {
 		h.audit(ctx, "port forwarded on request", "node", f.Node, "port", f.Listen(), "network", f.Network, "target", f.Destination(),
@@ -41,13 +40,13 @@ func (h portsHandler) Add(ctx context.Context, m *stellarv1.PortsAddRequest) (*s
 
 func (h portsHandler) List(ctx context.Context, m *stellarv1.PortsListRequest) (*stellarv1.PortsListResponse, error) {
 	all, err := h.backend.PortForwards(ctx, wire.ToPortForwardQuery(m))
-	return &stellarv1.PortsListResponse{Ports: wire.Each(all, wire.FromPortForward)}, rpc.Error(err)
+	return &stellarv1.PortsListResponse{Ports: wire.Each(all, wire.FromPortForward)}, err
 }
 
 func (h portsHandler) Remove(ctx context.Context, m *stellarv1.PortsRemoveRequest) (*stellarv1.PortsRemoveResponse, error) {
 	f, err := h.backend.RemovePortForward(ctx, m.GetNode(), m.GetPort())
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "forwarded port removed on request", "node", f.Node, "port", f.Listen())
 	return &stellarv1.PortsRemoveResponse{Port: wire.FromPortForward(f)}, nil

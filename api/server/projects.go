@@ -7,7 +7,6 @@ import (
 	"connectrpc.com/connect"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
@@ -32,18 +31,18 @@ func (h networksHandler) UpProject(ctx context.Context, m *stellarv1.NetworksUpP
 	for i, n := range s.Networks {
 		if given := m.GetNetworks()[i]; n.Subnet.IsValid() != (given.GetSubnet() != "") || n.Gateway.IsValid() != (given.GetGateway() != "") ||
 			n.IPRange.IsValid() != (given.GetIpRange() != "") {
-			return nil, rpc.Error(api.Errorf(api.CodeInvalid, "network %s: malformed subnet, gateway or ip_range", quoted(n.Name)))
+			return nil, api.Errorf(api.CodeInvalid, "network %s: malformed subnet, gateway or ip_range", quoted(n.Name))
 		}
 	}
 	up, err := h.backend.UpProject(ctx, s)
 	if err == nil && len(up.Added) > 0 {
 		h.audit(ctx, "project networks added on request", "project", s.Name, "networks", up.Added)
 	}
-	return &stellarv1.NetworksUpProjectResponse{Added: up.Added, Notices: up.Notices}, rpc.Error(err)
+	return wire.FromProjectUp(up), err
 }
 
 func (h networksHandler) CheckProjects(ctx context.Context, m *stellarv1.NetworksCheckProjectsRequest) (*stellarv1.NetworksCheckProjectsResponse, error) {
-	return &stellarv1.NetworksCheckProjectsResponse{}, rpc.Error(h.backend.CheckProjects(ctx, wire.Each(m.GetProjects(), wire.ToProjectSpec)))
+	return &stellarv1.NetworksCheckProjectsResponse{}, h.backend.CheckProjects(ctx, wire.Each(m.GetProjects(), wire.ToProjectSpec))
 }
 
 func (h networksHandler) DownProject(ctx context.Context, m *stellarv1.NetworksDownProjectRequest) (*stellarv1.NetworksDownProjectResponse, error) {
@@ -51,7 +50,7 @@ func (h networksHandler) DownProject(ctx context.Context, m *stellarv1.NetworksD
 	if err == nil && len(down.Left) > 0 {
 		h.audit(ctx, "project networks left on request", "project", m.GetName(), "networks", down.Left)
 	}
-	return &stellarv1.NetworksDownProjectResponse{Left: down.Left, Kept: down.Kept}, rpc.Error(err)
+	return wire.FromProjectDown(down), err
 }
 
 // Placements records which compose services are assigned to each node.
@@ -66,11 +65,11 @@ type Placements interface {
 
 func (h networksHandler) ListPlacements(ctx context.Context, _ *stellarv1.NetworksListPlacementsRequest) (*stellarv1.NetworksListPlacementsResponse, error) {
 	list, err := h.backend.Placements(ctx)
-	return &stellarv1.NetworksListPlacementsResponse{Placements: wire.Each(list, wire.FromPlacement)}, rpc.Error(err)
+	return &stellarv1.NetworksListPlacementsResponse{Placements: wire.Each(list, wire.FromPlacement)}, err
 }
 
 func (h networksHandler) ChangePlacement(ctx context.Context, m *stellarv1.NetworksChangePlacementRequest) (*stellarv1.NetworksChangePlacementResponse, error) {
-	return &stellarv1.NetworksChangePlacementResponse{}, rpc.Error(h.backend.ChangePlacement(ctx, wire.ToPlacementChange(m)))
+	return &stellarv1.NetworksChangePlacementResponse{}, h.backend.ChangePlacement(ctx, wire.ToPlacementChange(m))
 }
 
 // DockerConverter converts ordinary Docker networks on this node to managed

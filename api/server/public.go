@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
@@ -24,10 +23,10 @@ type PublicPorts interface {
 
 func (h portsHandler) Public(ctx context.Context, _ *stellarv1.PortsPublicRequest) (*stellarv1.PortsPublicResponse, error) {
 	view, err := h.backend.PublicPorts(ctx)
-	return &stellarv1.PortsPublicResponse{View: wire.FromPublicView(view)}, rpc.Error(err)
+	return &stellarv1.PortsPublicResponse{View: wire.FromPublicView(view)}, err
 }
 
 func (h portsHandler) Preview(ctx context.Context, m *stellarv1.PortsPreviewRequest) (*stellarv1.PortsPreviewResponse, error) {
 	view, err := h.backend.PreviewPortForward(ctx, wire.ToPortForward(m.GetPort()))
-	return &stellarv1.PortsPreviewResponse{View: wire.FromPublicView(view)}, rpc.Error(err)
+	return &stellarv1.PortsPreviewResponse{View: wire.FromPublicView(view)}, err
 }

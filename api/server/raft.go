@@ -21,21 +21,20 @@ func (h raftHandler) Peers(ctx context.Context, _ *stellarv1.RaftPeersRequest) (
 	all = slices.SortedFunc(slices.Values(all), func(a, b api.RaftPeer) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID))
 	})
-	return &stellarv1.RaftPeersResponse{Peers: wire.Each(all, wire.FromPeer)}, rpc.Error(err)
+	return &stellarv1.RaftPeersResponse{Peers: wire.Each(all, wire.FromPeer)}, err
 }
 
 func (h raftHandler) Stats(ctx context.Context, m *stellarv1.RaftStatsRequest) (*stellarv1.RaftStatsResponse, error) {
 	if m.GetReplicaOnly() {
 		state, err := h.backend.ReplicaState()
-		return &stellarv1.RaftStatsResponse{Replica: string(state)}, rpc.Error(err)
+		return &stellarv1.RaftStatsResponse{Replica: string(state)}, err
 	}
 	s, err := h.backend.RaftStats(ctx)
-	return wire.FromRaftStats(s), rpc.Error(err)
+	return wire.FromRaftStats(s), err
 }
 
 func (h raftHandler) Hash(ctx context.Context, m *stellarv1.RaftHashRequest) (*stellarv1.RaftHashResponse, error) {
-	s, err := h.backend.RaftHash(ctx, m.GetAt())
-	return wire.FromRaftHash(s), rpc.Error(err)
+	return rpc.Call(ctx, h.backend.RaftHash, m.GetAt(), wire.FromRaftHash)
 }
 
 // resolve finds the server that the caller means, also one that no member has the
@@ -54,12 +53,12 @@ func (h raftHandler) TransferLeader(ctx context.Context, m *stellarv1.RaftTransf
 	var err error
 	if m.GetNode() != "" {
 		if id, err = h.resolve(ctx, m.GetNode()); err != nil {
-			return nil, rpc.Error(err)
+			return nil, err
 		}
 	}
 	leader, err := h.backend.TransferLeader(ctx, id)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, "leadership handed over on request", "leader", leader)
 	return &stellarv1.RaftTransferLeaderResponse{Leader: leader}, nil
@@ -80,12 +79,12 @@ func (h raftHandler) change(ctx context.Context, c api.RaftChange, msg string, f
 		}
 	}
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	c.Node = id
 	p, err := do(h.backend, ctx, c)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	h.audit(ctx, msg, "node", p.Node, "id", p.ID, "force", c.Force)
 	return wire.FromPeer(p), nil
@@ -144,7 +143,7 @@ func (h raftHandler) SnapshotRestore(ctx context.Context, in *connect.ClientStre
 		}
 		return nil, api.Errorf(api.CodeInvalid, "the snapshot was not sent whole: %d bytes have come", size)
 	})
-	out, err := h.backend.RestoreSnapshot(ctx, r, api.RestoreOptions{DryRun: o.GetDryRun(), Exact: o.GetExact()})
+	out, err := h.backend.RestoreSnapshot(ctx, r, wire.ToRestoreOptions(o))
 	if err != nil {
 		return nil, rpc.Error(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
@@ -16,7 +15,7 @@ type routesHandler struct{ *Server }
 func (h routesHandler) List(ctx context.Context, m *stellarv1.RoutesListRequest) (*stellarv1.RoutesListResponse, error) {
 	all, err := h.backend.Routes(ctx)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if node := m.GetNode(); node != "" {
 		all = slices.DeleteFunc(slices.Clone(all), func(r api.Route) bool { return r.Node != node })
@@ -26,13 +25,13 @@ func (h routesHandler) List(ctx context.Context, m *stellarv1.RoutesListRequest)
 
 func (h routesHandler) Drift(ctx context.Context, _ *stellarv1.RoutesDriftRequest) (*stellarv1.RoutesDriftResponse, error) {
 	all, err := h.backend.RouteDrift(ctx)
-	return &stellarv1.RoutesDriftResponse{Routes: wire.Each(sortedRoutes(all), wire.FromRoute)}, rpc.Error(err)
+	return &stellarv1.RoutesDriftResponse{Routes: wire.Each(sortedRoutes(all), wire.FromRoute)}, err
 }
 
 func (h routesHandler) Sync(ctx context.Context, m *stellarv1.RoutesSyncRequest) (*stellarv1.RoutesSyncResponse, error) {
 	changes, err := h.backend.SyncRoutes(ctx, m.GetDryRun())
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if !m.GetDryRun() && len(changes) > 0 {
 		h.audit(ctx, "routes synced on request", "changes", len(changes))

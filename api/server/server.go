@@ -66,9 +66,10 @@ func serving(ctx context.Context) context.Context {
 	return context.Background()
 }
 
-// mux mounts the services.
+// mux mounts the services. It passes the error of each unary handler through rpc.Error, and the handlers of streams
+// call rpc.Error themselves.
 func (s *Server) mux() *http.ServeMux {
-	opts := rpc.HandlerOptions(s.log)
+	opts := append(rpc.HandlerOptions(s.log), rpc.ConvertErrors(func(_ context.Context, err error) error { return rpc.Error(err) }))
 	mux := http.NewServeMux()
 	mux.Handle(stellarv1connect.NewAgentHandler(agentHandler{s}, opts...))
 	mux.Handle(stellarv1connect.NewClusterHandler(clusterHandler{s}, opts...))

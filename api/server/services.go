@@ -21,6 +21,5 @@ type Services interface {
 type servicesHandler struct{ *Server }
 
 func (h servicesHandler) List(ctx context.Context, m *stellarv1.ServicesListRequest) (*stellarv1.ServicesListResponse, error) {
-	list, err := h.backend.Services(ctx, m.GetProject())
-	return wire.FromServiceList(list), rpc.Error(err)
+	return rpc.Call(ctx, h.backend.Services, m.GetProject(), wire.FromServiceList)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
@@ -20,10 +19,10 @@ func (h clusterHandler) Settings(ctx context.Context, m *stellarv1.ClusterSettin
 	if m.GetChange() != nil {
 		s := wire.ToSetting(m.GetChange())
 		if err := h.backend.ChangeSetting(ctx, s); err != nil {
-			return nil, rpc.Error(err)
+			return nil, err
 		}
 		h.audit(ctx, "setting of the cluster changed on request", "key", s.Key, "value", s.Value)
 	}
 	list, err := h.backend.Settings(ctx)
-	return &stellarv1.ClusterSettingsResponse{Settings: wire.Each(list, wire.FromSetting)}, rpc.Error(err)
+	return &stellarv1.ClusterSettingsResponse{Settings: wire.Each(list, wire.FromSetting)}, err
 }

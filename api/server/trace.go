@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
@@ -24,15 +23,15 @@ type Tracer interface {
 type traceHandler struct{ *Server }
 
 func (h traceHandler) Path(ctx context.Context, m *stellarv1.TracePathRequest) (*stellarv1.TracePathResponse, error) {
-	s := api.TraceSpec{From: m.GetFrom(), To: m.GetTo(), Probe: m.GetProbe(), IPv6: m.GetIpv6()}
+	s := wire.ToTraceSpec(m)
 	for _, end := range []string{s.From, s.To} {
 		if strings.TrimSpace(end) == "" || len(end) > maxTraceEnd {
-			return nil, rpc.Error(api.Errorf(api.CodeInvalid, "%s is not a container, IP address or node", quoted(end)))
+			return nil, api.Errorf(api.CodeInvalid, "%s is not a container, IP address or node", quoted(end))
 		}
 	}
 	t, err := h.backend.Trace(ctx, s)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	_, notAddress := api.ParseAddress(s.To)
 	hasPort := notAddress != nil && strings.Contains(s.To, ":")
@@ -57,20 +56,20 @@ func (h traceHandler) side(ctx context.Context, m *stellarv1.TraceSideRequest, p
 	s := wire.ToTraceSideSpec(m)
 	s.Probe = probe
 	if from, to := s.Local.Address, s.Remote.Address; !from.IsValid() || from.BitLen() != to.BitLen() {
-		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "both ends of a trace need an address, of the same family"))
+		return nil, api.Errorf(api.CodeInvalid, "both ends of a trace need an address, of the same family")
 	}
 	if m.GetPort() > math.MaxUint16 {
-		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "%d is not a TCP port", m.GetPort()))
+		return nil, api.Errorf(api.CodeInvalid, "%d is not a TCP port", m.GetPort())
 	}
 	if s.Connect && !probe { // all members may call Side, but only servers may send from a container
-		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "only a probe may open a connection"))
+		return nil, api.Errorf(api.CodeInvalid, "only a probe may open a connection")
 	}
 	if s.Resolve != "" && !probe {
-		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "only a probe may send a DNS query"))
+		return nil, api.Errorf(api.CodeInvalid, "only a probe may send a DNS query")
 	}
 	side, err := h.backend.TraceSide(ctx, s)
 	if err != nil {
-		return nil, rpc.Error(err)
+		return nil, err
 	}
 	if probe {
 		h.audit(ctx, "packets sent on request", "from", s.Local.String(), "to", s.Remote.String())

@@ -18,6 +18,5 @@ type TunnelProber interface {
 
 func (h routesHandler) ProbeTunnels(ctx context.Context, m *stellarv1.RoutesProbeTunnelsRequest) (*stellarv1.RoutesProbeTunnelsResponse, error) {
 	_, forwarded := Forwarded(ctx)
-	report, err := h.backend.ProbeTunnels(ctx, m.GetAllNodes() && !forwarded)
-	return wire.FromTunnelReport(report), rpc.Error(err)
+	return rpc.Call(ctx, h.backend.ProbeTunnels, m.GetAllNodes() && !forwarded, wire.FromTunnelReport)
 }

@@ -85,6 +85,11 @@ func TestNothingIsLostOnTheWire(t *testing.T) {
 	roundTrip(t, FromEvent, ToEvent)
 	roundTrip(t, FromEventQuery, ToEventQuery)
 	roundTrip(t, FromCluster, ToCluster)
+	roundTrip(t, FromSetting, ToSetting)
+	roundTrip(t, FromNetworkSpec, ToNetworkSpec)
+	roundTrip(t, FromNetworkChange, ToNetworkChange)
+	roundTrip(t, FromExternalServiceChange, ToExternalServiceChange)
+	roundTrip(t, FromTrace, ToTrace)
 	roundTrip(t, FromRef, ToRef)
 	roundTrip(t, FromEndpoint, ToEndpoint)
 	roundTrip(t, FromDetail, ToDetail)
@@ -137,6 +142,15 @@ func TestNothingIsLostOnTheWire(t *testing.T) {
 	roundTrip(t, FromConnectivityLoan, ToConnectivityLoan)
 	roundTrip(t, FromConnectivityProbe, ToConnectivityProbe)
 	roundTrip(t, FromConnectivityProbed, ToConnectivityProbed)
+}
+
+func TestAutomaticNetworkSurvives(t *testing.T) {
+	t.Parallel()
+	for _, want := range []api.ClusterSpec{{}, {AutoNetwork: true}, {Network: netip.MustParsePrefix("172.16.0.0/12")}} {
+		if got := ToClusterSpec(FromClusterSpec(want)); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
 }
 
 func TestUnknownCheckStateCountsAsError(t *testing.T) {
