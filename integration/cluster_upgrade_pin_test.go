@@ -2,16 +2,11 @@ package integration
 
 import (
 	"context"
-	"fmt"
-	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/base/atomicfile"
-	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -47,7 +42,6 @@ func forwardToNamesakes(t *testing.T, nodes []*node) (check func()) {
 	stop, stopOthers := visit(t, a.outside, targets), visit(t, a.outside, map[string]string{"192.0.2.1:2206": wiki, "192.0.2.1:2207": "namesake"})
 	return func() {
 		t.Helper()
-		a.eventually("the ports are pinned", func() error { return a.hasReplicatedPins() })
 		a.wantListed("service site of project blue on node "+b.name, "port", "ls")
 		a.wantListed("service files of project storage on node "+b.name, "port", "ls")
 		a.wantListed("service wiki of project docs on node "+b.name, "port", "ls")
@@ -90,16 +84,4 @@ func visit(t *testing.T, client *testx.NetNS, names map[string]string) (stop fun
 	stop = func() { cancel(); visitors.Wait() }
 	t.Cleanup(stop)
 	return stop
-}
-
-// hasReplicatedPins returns an error unless each port in this node's replica has a pin of the present level.
-func (n *node) hasReplicatedPins() error {
-	var saved struct{ Directory forwards.Directory }
-	if err := atomicfile.ReadJSON(filepath.Join(n.dir, "data", forwards.File), &saved); err != nil {
-		return err
-	}
-	if d := saved.Directory; len(d.Stored) == 0 || slices.ContainsFunc(d.Stored, forwards.Stored.IsLegacy) {
-		return fmt.Errorf("the replicated pins are %+v", d.Stored)
-	}
-	return nil
 }

@@ -62,6 +62,10 @@ type Config struct {
 	// Answers says whether a member can be reached now. A leader asks it about members
 	// whose program is too old for a new command. nil: every member can.
 	Answers func(context.Context, ipam.Node) bool
+	// OldestLevel is the highest ipam.Level whose entries the leader takes whatever versions the state lists for the
+	// members. So an old store is fully usable while some of its members are off. A member that still runs an older
+	// program stops at the first such entry, until it is upgraded. Zero: the leader waits for the members at every level.
+	OldestLevel int
 	// Forward sends a request to the leader's HandleForward and returns its answer.
 	// An error that wraps ErrRefused means that the leader will not do it for this node,
 	// one that wraps ErrNotSent that the leader cannot have seen it; any

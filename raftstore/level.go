@@ -18,6 +18,7 @@ import (
 // all others that have answered within awayAfter. That entry raises the cluster's level
 // for good, in the state; later ones pass by that alone, whoever leads. No member's word
 // opens the gate: each speaks for its own program, and the leader judges.
+// The gate is always open for the levels up to Config.OldestLevel.
 
 const (
 	// awayAfter is for how long a member without a vote must have been silent to be no
@@ -105,6 +106,9 @@ func (s *Store) mayPropose(r *raft.Raft, data []byte) error {
 	old := s.olderThan(level)
 	var hinder func(ipam.NodeID) bool
 	if leadTerm(r) != 0 {
+		if level <= s.cfg.OldestLevel {
+			return nil
+		}
 		members, now := servers(r), time.Now()
 		hinder = func(id ipam.NodeID) bool {
 			m, _ := findServer(members, raft.ServerID(id))

@@ -81,6 +81,26 @@ func testOldMember(t *testing.T) {
 	b.same()
 }
 
+// TestOldestLevel checks that members of an unsupported level delay only the entries above Config.OldestLevel.
+func TestOldestLevel(t *testing.T) { simulate(t, testOldestLevel) }
+
+func testOldestLevel(t *testing.T) {
+	b := newBed(t, func(c *Config) { c.OldestLevel = ipam.EncryptLevel })
+	b.form(3, 3)
+	leader := b.anyLeader()
+	propose := func(c ipam.Command) error {
+		_, err := leader.Propose(within(t, 10*time.Second), ipam.Envelope{Commands: []ipam.Command{c}})
+		return err
+	}
+	if err := propose(ipam.SetEncrypt{Value: ipam.EncryptAuto}); err != nil {
+		t.Errorf("an entry of the oldest level: %v", err)
+	}
+	leader.levelOf = func([]byte) (int, string, error) { return ipam.EncryptLevel + 1, "drain_node", nil }
+	if err := propose(ipam.DrainNode{Node: leader.id}); !errors.Is(err, ErrOldMember) {
+		t.Errorf("an entry of a later level: %v", err)
+	}
+}
+
 // TestAbsences: a member is away after twelve hours of silence without a gap.
 func TestAbsences(t *testing.T) {
 	t.Parallel()

@@ -83,13 +83,13 @@ func testJoinWithAWrongClock(t *testing.T) {
 		}
 	}
 	for _, router = range []bool{true, false} {
-		for _, version = range []ipam.Version{"v1", "v1 (level 7)"} {
+		for _, version = range []ipam.Version{"v1", "v1 (level 8)"} {
 			if err := join(0); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), "version v1 of Stellar is too old") {
 				t.Errorf("%s, router %t: %v", string(version), router, err)
 			}
 		}
 	}
-	version = "v1 (level 8)"
+	version = "v1 (level 9)"
 	p.Store.View(func(s *ipam.State) {
 		if k, ok := s.Token(token.ID); !ok || k.Used() {
 			t.Errorf("token %+v", k)

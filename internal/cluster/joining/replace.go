@@ -2,13 +2,11 @@ package joining
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore"
 )
 
 // proposeJoin commits a join through Raft.
@@ -23,7 +21,6 @@ func (a *Admitter) proposeJoin(ctx context.Context, j *admission, former ipam.No
 	c := j.command
 	c.Resume = former != "" && former == j.gone.ID
 	var clients []string
-	var held []heldLease
 	var placements []ipam.Command
 	a.member.Store.View(func(s *ipam.State) {
 		for client, l := range s.Clients() {
@@ -31,19 +28,12 @@ func (a *Admitter) proposeJoin(ctx context.Context, j *admission, former ipam.No
 				clients = append(clients, client.Name)
 			}
 		}
-		if c.Resume {
-			held = leasesOf(s, former)
-		} else if j.gone.ID != "" {
+		if !c.Resume && j.gone.ID != "" {
 			j.lostServices = project.ExternalServicesOf(s, j.gone.ID)
 		}
 		placements = inheritedPlacements(s, j.gone.ID, c.Node)
 	})
 	j.result, err = a.proposeWithPlacements(ctx, c, placements)
-	if c.Resume && errors.Is(err, raftstore.ErrOldMember) {
-		if j.result, err = a.member.ProposeOnce(ctx, j.command); err == nil {
-			a.rebind(ctx, c.Node, held)
-		}
-	}
 	a.member.Store.View(func(s *ipam.State) {
 		j.cutOff = slices.DeleteFunc(clients, func(name string) bool {
 			_, _, kept := s.Client(name)
@@ -95,50 +85,4 @@ func (a *Admitter) proposeWithPlacements(ctx context.Context, join ipam.JoinNode
 func fitsInEntry(commands []ipam.Command) bool {
 	_, err := ipam.Envelope{Commands: commands}.Encode()
 	return err == nil
-}
-
-// heldLease is an active lease together with the WireGuard client that owns it, if any.
-type heldLease struct {
-	ipam.Lease
-	client ipam.Client
-}
-
-func leasesOf(s *ipam.State, node ipam.NodeID) (held []heldLease) {
-	for sub := range s.SubnetsOf(node) {
-		for l := range s.Leases(sub.SubnetKey) {
-			h := heldLease{Lease: l}
-			if l.Owner.Kind == ipam.OwnerClient {
-				h.client, _, _ = s.Client(l.Owner.ID)
-			}
-			if l.State != ipam.Cooling {
-				held = append(held, h)
-			}
-		}
-	}
-	return held
-}
-
-// maxRebindBatch is the maximum number of commands that rebind puts in one Raft entry.
-const maxRebindBatch = 128
-
-// rebind restores the leases and clients of a node that has rejoined. It is the fallback for clusters in which some
-// members run a release without JoinNode.Resume. A failure is logged and does not undo the join.
-func (a *Admitter) rebind(ctx context.Context, node ipam.NodeID, held []heldLease) {
-	var commands []ipam.Command
-	a.member.Store.View(func(s *ipam.State) {
-		for _, l := range held {
-			sub, _ := s.SubnetIn(l.Subnet.Network, node)
-			if l.client.Name != "" {
-				commands = append(commands, ipam.AddClient{Fence: sub.Fence(), Addr: l.Addr, Client: l.client})
-			} else {
-				commands = append(commands, ipam.BindLease{Fence: sub.Fence(), Addr: l.Addr, Owner: l.Owner, Static: l.Static, Hostname: l.Hostname})
-			}
-		}
-	})
-	for batch := range slices.Chunk(commands, maxRebindBatch) {
-		if _, err := a.member.Store.Propose(ctx, ipam.Envelope{Commands: batch}); err != nil {
-			a.log.Warn("cannot restore the names and clients of a rejoined node", "id", node.Short(), "err", err)
-			return
-		}
-	}
 }

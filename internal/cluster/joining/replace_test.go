@@ -14,7 +14,7 @@ import (
 )
 
 // TestReplaceNamesClients: a machine that takes its own place keeps its clients and host names,
-// also beside an older member; another is told which clients it has cut off.
+// also if the state lists a member with an old version; another is told which clients it has cut off.
 func TestReplaceNamesClients(t *testing.T) {
 	t.Parallel()
 	for _, version := range []ipam.Version{ipam.VersionOf("new"), "old (level 2)"} {

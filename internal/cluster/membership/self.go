@@ -237,6 +237,7 @@ func (n *Self) RaftDir() string { return n.Path("raft") }
 func (n *Self) StoreConfig() raftstore.Config {
 	c := raftstore.DefaultConfig()
 	c.Dir, c.NodeID, c.Logger = n.RaftDir(), n.id.ID, n.log
+	c.OldestLevel = OldestLevel
 	c.ScratchDir = n.opts.Config.RunDir // RunDir is in memory, so it works when the disk is full.
 	if failpoint.Enabled {              // Take snapshots often, so that the fault tests cover them.
 		c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 16, time.Second, 16

@@ -122,14 +122,12 @@ func (a *targetAdopter) review(ctx context.Context) {
 	}
 }
 
-// exceededTarget returns the target that the voters have reached, if this node leads and can store a higher target.
+// exceededTarget returns the target that the voters have reached, if this node leads and the stored target is lower.
 func (a *targetAdopter) exceededTarget() (target int, exceeded bool) {
 	n := a.member
 	if stats := n.Store.QuickStats(); stats.State != "leader" || voterTarget(stats.Voters) == minVoterTarget {
 		return 0, false
 	}
 	q := n.QuorumOf(n.localPeers())
-	// A restored backup may list members with their old versions.
-	hasOlderMember := slices.ContainsFunc(n.otherNodes(), func(m ipam.Node) bool { return m.Version.Level() < ipam.VotersLevel })
-	return q.ReachedTarget(), q.ReachedTarget() > q.Target && !hasOlderMember
+	return q.ReachedTarget(), q.ReachedTarget() > q.Target
 }

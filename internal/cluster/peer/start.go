@@ -7,7 +7,7 @@ import (
 )
 
 // StartValue is a random value that tells one start of an agent from every other start, also from a start of a copy of
-// the same node. The value is neither secret nor replicated. Agents below level 9 and routers have the zero value.
+// the same node. The value is neither secret nor replicated. Routers have the zero value.
 type StartValue [8]byte
 
 // IsZero reports whether the value is missing.

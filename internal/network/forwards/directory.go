@@ -56,8 +56,7 @@ type Machine struct {
 	Public   netip.Addr  `json:"public,omitzero"` // the node's public address; zero if the node is behind a NAT
 	Side     routes.Side `json:"side"`
 	Draining bool        `json:"draining,omitempty"`
-	Exit     string      `json:"exit,omitempty"`  // the name of the exit node that this node uses, if any
-	Level    int         `json:"level,omitempty"` // the ipam.Level of the node's program
+	Exit     string      `json:"exit,omitempty"` // the name of the exit node that this node uses, if any
 }
 
 // DirectoryOf builds a Directory from the cluster state. It leaves Hosts empty; see SetHosts.
@@ -72,7 +71,7 @@ func DirectoryOf(v replica.View) Directory {
 			continue
 		}
 		m := Machine{ID: n.ID, Name: n.Name, Transit: portforward.TransitAddress(sub.Prefix), Link: v.LinkOf(n), Side: routes.SideOf(v.State, n.ID), Draining: n.Draining}
-		m.Exit, m.Level = exits.GatewayOf(v.State, n.ID), n.Version.Level()
+		m.Exit = exits.GatewayOf(v.State, n.ID)
 		if at, err := netip.ParseAddrPort(n.Address); err == nil && !m.Side.Hidden {
 			m.Public = at.Addr()
 		}

@@ -25,11 +25,8 @@ type pinUpdate struct {
 	isOpen bool // the listener forwards the port to that node
 }
 
-// pinUpdates returns the updates for the pins of this listener's routes. It returns none while a member cannot read them.
+// pinUpdates returns the updates for the pins of this listener's routes.
 func (p Planner) pinUpdates(all []Route) (updates []pinUpdate) {
-	if slices.ContainsFunc(p.Machines, func(m Machine) bool { return m.Level < ipam.PortTargetLevel }) {
-		return nil
-	}
 	for _, r := range all {
 		if r.Node != p.ByID(p.Self).Name || r.Pin.Node == "" {
 			continue

@@ -11,7 +11,7 @@ import (
 )
 
 // A port that was added below ipam.PortTargetLevel has a legacy pin, or none. Each node derives the port's target from its
-// own state file, and obeys that target as a pin. Once all members have the level, the listener replicates it.
+// own state file, and obeys that target as a pin. The listener then replicates that pin.
 
 // Report is what a target's node knows about another node's port with a legacy pin.
 type Report struct {

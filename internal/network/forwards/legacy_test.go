@@ -63,14 +63,13 @@ func TestReleasedPortPins(t *testing.T) {
 
 // upgrade restarts the nodes with the files that an earlier release would have left. That release led the port to its
 // present container without a pin, and the listener took the container believed for the present one. If believed is "",
-// the files have no histories, as below level 7. The node attic stays at level 8.
+// the files have no histories, as below level 7.
 func (b *pinBed) upgrade(believed string) {
 	type oldDirectory struct {
 		Directory
 		Histories []history `json:"histories,omitempty"`
 	}
 	b.cluster.Ports[0].PortPin = ipam.PortPin{}
-	b.cluster.Machines[2].Level = ipam.PortTargetLevel - 1
 	for node, state := range b.states {
 		old := oldDirectory{Directory: state.Directory}
 		old.Ports, old.Stored = slices.Clone(b.cluster.Ports), nil
@@ -95,14 +94,9 @@ func (b *pinBed) upgrade(believed string) {
 	b.round()
 }
 
-// finishUpgrade upgrades the last node, and checks that the listener then replicates the pin once.
+// finishUpgrade gives the cluster a leader, and checks that the listener then replicates the pin once.
 func (b *pinBed) finishUpgrade() {
 	b.t.Helper()
-	if b.replicate() != 0 {
-		b.t.Error("the listener proposes a pin although the cluster has an older member")
-	}
-	b.cluster.Machines[2].Level = ipam.Level
-	b.round()
 	if first, second := b.replicate(), b.replicate(); first != 1 || second != 0 {
 		b.t.Errorf("the listener proposes %d pins, and then %d more", first, second)
 	}
@@ -116,7 +110,7 @@ func TestUpgradeKeepsTheTarget(t *testing.T) {
 		b := newPinBed(t)
 		b.play("+home/blue, +home/green, +attic/blue, !home/blue", true)
 		b.upgrade(believed)
-		b.play(">home/blue, -home/blue, >, +home/blue, >home/blue", true)
+		b.play(">home/blue, -home/blue, >, +home/blue, >home/blue", false)
 		b.finishUpgrade()
 		b.play(">home/blue, -home/blue, >", true)
 	}
@@ -130,7 +124,7 @@ func TestUpgradeKeepsHiddenVisitors(t *testing.T) {
 		name := nameOf(b.hosts[0])
 		b.play("!"+name+", masquerade", true)
 		b.upgrade(name)
-		b.play(">"+name+", -"+name, true)
+		b.play(">"+name+", -"+name, false)
 		b.finishUpgrade()
 		b.play("+"+target+", >"+name, true)
 		if got := b.cluster.Ports[0].Masquerade; got != want {
@@ -151,8 +145,8 @@ func TestExactRestoreRemovesPin(t *testing.T) {
 		} else {
 			b.cluster.Ports[0].Pin = ipam.PortTarget{Node: "home", Project: "blue", Service: "web"}
 		}
-		b.play("heal, >home/blue", true)
-		b.cluster.Ports[0].PortPin, b.cluster.Machines[2].Level = ipam.PortPin{}, ipam.Level
+		b.play("heal, >home/blue", isUpgraded)
+		b.cluster.Ports[0].PortPin = ipam.PortPin{}
 		b.play("heal, >", true)
 		if pin := b.cluster.Ports[0].Pin; pin.Node != "" {
 			t.Errorf("the listener has pinned the port to %s again", pin)

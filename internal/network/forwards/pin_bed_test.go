@@ -47,7 +47,7 @@ func newPinBed(t *testing.T) *pinBed {
 	b := &pinBed{t: t, dir: t.TempDir(), states: map[ipam.NodeID]saved{}, vpn: map[netip.Addr]bool{}}
 	for i, name := range []string{"server", "home", "attic"} {
 		transit := netip.AddrFrom4([4]byte{10, 0, byte(i), 255})
-		b.cluster.Machines = append(b.cluster.Machines, Machine{ID: ipam.NodeID(name), Name: name, Transit: transit, Level: ipam.Level})
+		b.cluster.Machines = append(b.cluster.Machines, Machine{ID: ipam.NodeID(name), Name: name, Transit: transit})
 	}
 	port := ipam.ListenPort{Node: "server", Protocol: ipam.ProtocolTCP, Port: 80, Count: 1}
 	b.cluster.Ports = []ipam.PortForward{{ListenPort: port, Network: "proxy", Target: "web", TargetPort: 80, TransitPort: 80}}

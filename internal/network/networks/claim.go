@@ -8,7 +8,6 @@ import (
 
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore"
 )
 
 const (
@@ -72,8 +71,6 @@ func (m *Manager) claim(ctx context.Context, n Network) (err error) {
 		return nil
 	}
 	switch err := m.cfg.Cluster.Propose(ctx, c); {
-	case errors.Is(err, raftstore.ErrOldMember): // A restored backup may list members with their old versions.
-		return fmt.Errorf("the network is full, and can grow only after all nodes are upgraded (`stellar node ls` shows the versions): %w", err)
 	case errors.Is(err, ipam.ErrLimit):
 		return err
 	case err != nil:

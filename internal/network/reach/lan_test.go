@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -40,8 +39,6 @@ type host struct {
 	off      bool
 	filtered bool // the switch drops its packets of containers
 	keyless  bool
-	deaf     bool   // its firewall drops the probes of the containers' path
-	released bool   // it runs level 8, which does not probe that path
 	stop     func() // ends its agent; nil: it has none
 	answered chan answered
 	// What it has published.
@@ -153,7 +150,7 @@ func (h *host) view() (v lanView) {
 		v = lanView{lan: h.lan, published: h.published, link: h.link, first: h.name == "a"}
 		for _, o := range h.w.hosts {
 			if o != h {
-				v.others = append(v.others, neighbour{ipam.Node{ID: nodeID(o.name), Name: o.name, Version: o.version()}, o.lan, o.link, o.published})
+				v.others = append(v.others, neighbour{ipam.Node{ID: nodeID(o.name), Name: o.name}, o.lan, o.link, o.published})
 			}
 		}
 	})
@@ -171,24 +168,15 @@ func (h *host) at(a netip.Addr) *host {
 	return nil
 }
 
-func (h *host) version() ipam.Version {
-	if h.released {
-		return ipam.Version(strings.Replace(string(ipam.VersionOf("")), strconv.Itoa(ipam.Level), "8", 1))
-	}
-	return ipam.VersionOf("1")
-}
-
 func (h *host) pathAnswers(_ context.Context, n neighbour) (answers, isDirect bool) {
 	h.w.do(func() {
 		o := h.w.hosts[n.Name]
-		isDirect = !h.released
-		passes := h.at(n.link) == o && !h.filtered && !o.filtered
-		answers = isDirect && passes && !o.deaf
+		answers = h.at(n.link) == o && !h.filtered && !o.filtered
 	})
-	if isDirect && !answers {
+	if !answers {
 		time.Sleep(pathProbeTimeout)
 	}
-	return answers, isDirect
+	return answers, true
 }
 
 func (h *host) onLink(netip.Addr) bool { return true }
@@ -432,22 +420,6 @@ func (w *world) filter(names string, on bool) {
 		for name := range strings.SplitSeq(names, "") {
 			w.hosts[name].filtered = on
 		}
-	})
-}
-
-// A member of level 8 probes no path, and its firewall may drop the probes of the other node.
-func TestLANSwitchDropsBesideOldMember(t *testing.T) {
-	inWorld(t, "ab", func(w *world) {
-		w.do(func() { w.hosts["a"].released, w.hosts["a"].deaf, w.calls = true, true, 0 })
-		const quiet = 5 * time.Minute
-		w.expect(quiet, "ab")
-		w.do(func() {
-			if limit := int(quiet/suspectInterval) + 1; w.calls > limit {
-				t.Errorf("%d link proofs, want at most %d", w.calls, limit)
-			}
-		})
-		w.filter("a", true)
-		w.expect(suspectInterval+recovery, "a b")
 	})
 }
 

@@ -229,9 +229,9 @@ func (k *lanKeeper) syncMembers(v lanView) (ring []*lanMember) {
 
 // watched returns the member to probe, or nil. Each node watches its successor in the ring, so at least one node
 // notices any split of the LAN. That node's link proofs then alert the other members. In a LAN of two nodes, only one node
-// watches, unless that node's release does not probe the containers' path.
+// watches.
 func (k *lanKeeper) watched(ring []*lanMember) *lanMember {
-	if len(ring) == 1 && ring[0].ID < k.self && ring[0].Version.Level() >= plainProbeLevel {
+	if len(ring) == 1 && ring[0].ID < k.self {
 		return nil
 	}
 	if i := slices.IndexFunc(ring, (*lanMember).present); i >= 0 {

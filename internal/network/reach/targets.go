@@ -8,10 +8,6 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// plainProbeLevel is the first level at which a node answers probes at its HostAddress on plain paths, whatever its
-// firewall says. At that level a node also probes its LAN's path for containers; see lanKeeper.checkWatched.
-const plainProbeLevel = 9
-
 // ProbeTargets returns the peers for node self to monitor, with their probe addresses and intervals. It uses the paths that
 // Fill has stored in w. It has no side effects, and never returns nil.
 func ProbeTargets(s *ipam.State, self ipam.NodeID, w routes.Wants) []monitor.Target {
@@ -66,7 +62,7 @@ func ProbeTargets(s *ipam.State, self ipam.NodeID, w routes.Wants) []monitor.Tar
 func plainProbe(s *ipam.State, m ipam.Node, sub ipam.Subnet, source netip.Addr) (to netip.AddrPort, from netip.Addr) {
 	facts, _ := s.Facts(m.ID)
 	hasHostAddress := sub.Mode != ipam.ModeRouted || facts.Key != [32]byte{} // In mode routed, the address is the tunnel's.
-	if source.IsValid() && hasHostAddress && m.Version.Level() >= plainProbeLevel {
+	if source.IsValid() && hasHostAddress {
 		return netip.AddrPortFrom(HostAddress(sub), monitor.ProbePort), source
 	}
 	to, _ = netip.ParseAddrPort(m.Address)

@@ -33,7 +33,7 @@ func TestProbeTargets(t *testing.T) {
 		return lines, all
 	}
 	for self, want := range map[string][]string{
-		"a": {"b direct 192.0.2.98:9640 30s ", "c tunnel 172.16.8.1:9 8s ", "d relay 172.16.12.1:9 30s c"},
+		"a": {"b direct 172.16.4.1:9 30s ", "c tunnel 172.16.8.1:9 8s ", "d relay 172.16.12.1:9 30s c"},
 		"c": {"a tunnel 172.16.0.1:9 30s ", "b tunnel 172.16.4.1:9 30s ", "d tunnel 172.16.12.1:9 30s "},
 	} {
 		if got, _ := targets(self); !slices.Equal(got, want) {
@@ -58,24 +58,21 @@ func TestProbeTargets(t *testing.T) {
 func TestPlainProbeTargets(t *testing.T) {
 	t.Parallel()
 	const agentPort = "192.0.2.7:9640 from invalid IP"
-	current := ipam.VersionOf("test")
 	for _, tt := range []struct {
-		name    string
-		version ipam.Version
-		mode    ipam.Mode
-		tunnel  bool   // the peer has WireGuard
-		bridge  string // of the probing node, which has no WireGuard
-		want    string
+		name   string
+		mode   ipam.Mode
+		tunnel bool   // the peer has WireGuard
+		bridge string // of the probing node, which has no WireGuard
+		want   string
 	}{
-		{"bridge", current, ipam.ModeBridge, false, "stellar0", "172.16.8.1:9 from 172.16.0.1"},
-		{"routed", current, ipam.ModeRouted, true, "stellar0", "172.16.8.0:9 from 172.16.0.1"},
-		{"the peer has no address", current, ipam.ModeRouted, false, "stellar0", agentPort},
-		{"this node has no address", current, ipam.ModeBridge, false, "", agentPort},
-		{"level 8", (&host{released: true}).version(), ipam.ModeBridge, false, "stellar0", agentPort},
+		{"bridge", ipam.ModeBridge, false, "stellar0", "172.16.8.1:9 from 172.16.0.1"},
+		{"routed", ipam.ModeRouted, true, "stellar0", "172.16.8.0:9 from 172.16.0.1"},
+		{"the peer has no address", ipam.ModeRouted, false, "stellar0", agentPort},
+		{"this node has no address", ipam.ModeBridge, false, "", agentPort},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newFixture(t)
-			f.do(ipam.RegisterNode{Node: nodeID("c"), Name: "c", MachineID: "c", Address: "192.0.2.7:9640", Version: tt.version, Mode: tt.mode})
+			f.do(ipam.RegisterNode{Node: nodeID("c"), Name: "c", MachineID: "c", Address: "192.0.2.7:9640", Mode: tt.mode})
 			f.do(ipam.ClaimSubnet{Node: nodeID("c"), Network: ipam.DefaultNetwork})
 			if tt.tunnel {
 				f.facts("c", "", false)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
@@ -24,23 +23,6 @@ func parseAllowFrom(typed ipam.AllowFrom) (ipam.AllowFrom, error) {
 		return "", api.Errorf(api.CodeInvalid, "%w", err)
 	}
 	return list, nil
-}
-
-// refuseOlderMembers returns an error if a member cannot obey a port's new target. Unlike Raft's own check, it also
-// covers a dry run, and a member that has been silent for long, whose kernel may still forward the port.
-func refuseOlderMembers(s *ipam.State) error {
-	var older []string
-	for n := range s.Nodes() {
-		forwardsPorts := !n.Removed && n.Role != ipam.RoleRouter
-		if forwardsPorts && n.Version.Level() < ipam.PortTargetLevel {
-			older = append(older, fmt.Sprintf("%s (version %s)", n.Name, n.Version))
-		}
-	}
-	if len(older) == 0 {
-		return nil
-	}
-	return api.Errorf(api.CodeConflict, "a member is too old for a new target of a port: %s", strings.Join(older, ", ")).
-		WithHint("upgrade Stellar on that node; if the node is permanently gone: `stellar node rm NAME --force --dead`")
 }
 
 // resultingList returns the allow-list that a port has after `port add`. given is the flag's value, and may be empty.

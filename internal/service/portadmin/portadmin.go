@@ -92,9 +92,6 @@ func (b *Backend) plan(ctx context.Context, p *service.Parts, f ipam.PortForward
 	}
 	readCluster(p, func(c cluster) {
 		add, err = c.accept(f, s)
-		if err == nil && add.writesPin {
-			err = refuseOlderMembers(c.state)
-		}
 		if err == nil && !forwarded {
 			err = refuseRole(c.state, b.Name)
 		}

@@ -18,8 +18,7 @@ func (a *Announcer) replicate(ctx context.Context) {
 		began := time.Now()
 		names, services := a.dueCommands()
 		planning := time.Since(began)
-		// The leader rejects container names while any member runs a release that is too old for them. Services go into
-		// separate log entries, so that they are not rejected along with the names.
+		// Services go into separate log entries, so that a refusal of the names does not hold them up.
 		err := errors.Join(a.propose(ctx, names), a.propose(ctx, services))
 		if err != nil && lastErr == nil && ctx.Err() == nil {
 			a.cfg.Logger.Info("cannot publish container names and services to the cluster yet, will retry", "err", err)
@@ -69,16 +68,6 @@ func (a *Announcer) propose(ctx context.Context, due []ipam.Command) error {
 func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 	stored, names := s.LeaseNames(l), o.Names
 	if !o.Known || stored == names {
-		return nil
-	}
-	// While a member is too old for named ports and host names, which have the same level, the leader would reject them
-	// with all other names of the batch.
-	forOldMembers := names.WithoutPorts()
-	forOldMembers.Hostname = ""
-	if names != forOldMembers && !storesPorts(s) {
-		names = forOldMembers
-	}
-	if stored == names {
 		return nil
 	}
 	return ipam.SetLeaseNames{Fence: fenceOf(s, l), Addr: l.Addr, Owner: l.Owner, Names: names}

@@ -62,14 +62,8 @@ type offer struct {
 // target returns the address to probe for the endpoint's readiness. The host must have a port.
 func (o *offer) target() target { return target{o.Owner, netip.AddrPortFrom(o.Addr, o.host.Port)} }
 
-// lacksProbePath reports whether the endpoint may have an HTTP probe, although its labels have not been read yet. The
-// replicated state tells an HTTP probe from a TCP probe only once all members are upgraded.
-func (o *offer) lacksProbePath(s *ipam.State) bool {
-	if o.Known || o.host.Port == 0 {
-		return false
-	}
-	return o.host.HTTPProbe || !storesPorts(s)
-}
+// lacksProbePath reports whether the endpoint has an HTTP probe, although its labels have not been read yet.
+func (o *offer) lacksProbePath() bool { return !o.Known && o.host.Port != 0 && o.host.HTTPProbe }
 
 // probeHidesNoName reports whether the endpoint has an HTTP probe, but no service for the probe to decide about.
 func (e *Endpoint) probeHidesNoName() bool { return e.ProbePath != "" && e.Service == "" }

@@ -135,8 +135,6 @@ func (a *Announcer) Applied(deltas []ipam.Delta) {
 			if d.Lease.Node == a.cfg.Node {
 				chans.Notify(a.announce)
 			}
-		case ipam.NodePut: // after the last member's upgrade, the named ports can be stored
-			chans.Notify(a.announce)
 		case ipam.ServicePut: // the endpoint may have changed again since the proposal
 			if (Report{Subnets: a.latest.Load().subnets}).covers(d.Addr) {
 				chans.Notify(a.announce)
@@ -229,7 +227,7 @@ func (a *Announcer) refresh(force bool) *observation {
 			if force || next == nil || !next.validFor(e, all, ready, dirty) {
 				next = &offer{Endpoint: *e, siblings: all}
 				next.host, next.service = a.describe(s, *e)
-				next.probeSuspended = next.lacksProbePath(s)
+				next.probeSuspended = next.lacksProbePath()
 				next.applyProbe(ready)
 				next.host = a.withView(next.host, *e, all, search)
 				next.host = a.withFallback(next.host, *e, all, fallbacks)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"net/netip"
-	"slices"
 
 	"stellar.io/stellar/ipam"
 )
@@ -70,21 +69,5 @@ func (a *Announcer) Notice(owner ipam.Owner, addr netip.Addr) string {
 	if failure != "" || failsProbe {
 		return "not ready: " + cmp.Or(failure, "no probe has passed yet")
 	}
-	isReplicated := true
-	if o.Names.Ports != "" {
-		a.cfg.View(func(s *ipam.State) { isReplicated = storesPorts(s) })
-	}
-	if !isReplicated {
-		return "other nodes answer for its named ports once all nodes are upgraded"
-	}
 	return ""
-}
-
-// storesPorts reports whether all members can read the fields of ipam.NamedPortsLevel. Routers read no log entries.
-func storesPorts(s *ipam.State) bool {
-	isTooOld := func(n ipam.Node) bool {
-		readsLog := !n.Removed && n.Role != ipam.RoleRouter
-		return readsLog && n.Version.Level() < ipam.NamedPortsLevel
-	}
-	return !slices.ContainsFunc(slices.Collect(s.Nodes()), isTooOld)
 }

@@ -2,7 +2,6 @@ package feeder
 
 import (
 	"net/netip"
-	"strings"
 	"testing"
 
 	"stellar.io/stellar/ipam"
@@ -75,67 +74,29 @@ func TestHTTPProbeWithoutServiceHidesNoName(t *testing.T) {
 // its path, and a standby accepts connections at that port.
 func TestStandbyGetsNoTCPProbe(t *testing.T) {
 	t.Parallel()
-	for _, hasOldMember := range []bool{false, true} {
-		b, e := newAgentBed(t), standby("db")
-		if hasOldMember {
-			b.setVersionOfB("old (level 8)")
-		}
-		b.endpoints = []Endpoint{e}
-		b.mark("pg2", standbyAddr, ipam.Attached)
-		b.probed(e, false)
-
-		unread := endpointAt("pg2", standbyAddr)
-		unread.Known = false
-		b.restart()
-		b.endpoints = []Endpoint{unread}
-		wantSuspended := func(when string) {
-			o := b.announcer.refresh(false)
-			if spec := o.targets[targetOf(e)]; !spec.suspended {
-				t.Errorf("old member %t, %s: the probe is %+v", hasOldMember, when, spec)
-			}
-		}
-		wantSuspended("by the replicated state")
-		b.sync()
-		wantSuspended("by the saved zone")
-		b.want("labels unread", "db=", "pg="+standbyAddr)
-
-		b.endpoints = []Endpoint{e}
-		o := b.announcer.refresh(false)
-		if spec := o.targets[targetOf(e)]; spec != (probeSpec{attached: true, path: "/primary"}) {
-			t.Errorf("old member %t, labels read: the probe is %+v", hasOldMember, spec)
-		}
-	}
-}
-
-func (b *agentBed) setVersionOfB(v ipam.Version) {
-	b.apply(ipam.RegisterNode{Node: nodeB, Name: "beta", MachineID: "b", Address: "192.0.2.2:9640", Version: v, Mode: ipam.ModeBridge})
-}
-
-func TestNamedPortsWaitForTheLastUpgrade(t *testing.T) {
-	t.Parallel()
 	b, e := newAgentBed(t), standby("db")
-	b.setVersionOfB("old (level 8)")
 	b.endpoints = []Endpoint{e}
 	b.mark("pg2", standbyAddr, ipam.Attached)
-	b.probed(e, true)
-	lease, _ := b.state.Lease(e.Addr)
-	if got := b.state.LeaseNames(lease); got != (ipam.LeaseNames{Aliases: "pg"}) {
-		t.Errorf("with an old member, the state has %+v", got)
-	}
-	if notice := b.announcer.Notice(e.Owner, e.Addr); !strings.Contains(notice, "once all nodes are upgraded") {
-		t.Errorf("with an old member, the notice is %q", notice)
-	}
+	b.probed(e, false)
 
-	<-b.announcer.announce
-	b.setVersionOfB(ipam.VersionOf("new"))
-	upgraded, _ := b.state.Node(nodeB)
-	b.announcer.Applied([]ipam.Delta{ipam.NodePut{Node: upgraded}})
-	if len(b.announcer.announce) == 0 {
-		t.Error("the upgrade causes no proposal")
+	unread := endpointAt("pg2", standbyAddr)
+	unread.Known = false
+	b.restart()
+	b.endpoints = []Endpoint{unread}
+	wantSuspended := func(when string) {
+		o := b.announcer.refresh(false)
+		if spec := o.targets[targetOf(e)]; !spec.suspended {
+			t.Errorf("%s: the probe is %+v", when, spec)
+		}
 	}
+	wantSuspended("by the replicated state")
 	b.sync()
-	if got := b.state.LeaseNames(lease); got != e.Names {
-		t.Errorf("after the upgrade, the state has %+v", got)
+	wantSuspended("by the saved zone")
+	b.want("labels unread", "db=", "pg="+standbyAddr)
+
+	b.endpoints = []Endpoint{e}
+	o := b.announcer.refresh(false)
+	if spec := o.targets[targetOf(e)]; spec != (probeSpec{attached: true, path: "/primary"}) {
+		t.Errorf("labels read: the probe is %+v", spec)
 	}
-	b.wantNotice(e, "")
 }

@@ -34,21 +34,3 @@ func TestUnattachedLeasesAreSent(t *testing.T) {
 		t.Errorf("the whole zone has %q", got)
 	}
 }
-
-// TestHostnameWaitsForTheLastUpgrade checks that a member of level 8 gets all other names of a container.
-func TestHostnameWaitsForTheLastUpgrade(t *testing.T) {
-	t.Parallel()
-	b, e := newAgentBed(t), endpointAt("queue", "172.16.0.2")
-	e.Names = ipam.LeaseNames{Secondary: "rabbit1", Hostname: "rabbit1"}
-	b.endpoints = []Endpoint{e}
-	b.setVersionOfB("old (level 8)")
-	b.mark("queue", "172.16.0.2", ipam.Attached)
-	for _, want := range []ipam.LeaseNames{{Secondary: "rabbit1"}, e.Names} {
-		b.probed(e, true)
-		lease, _ := b.state.Lease(e.Addr)
-		if got := b.state.LeaseNames(lease); got != want {
-			t.Errorf("the state has %+v, want %+v", got, want)
-		}
-		b.setVersionOfB("new (level 9)")
-	}
-}

@@ -15,9 +15,6 @@ const (
 	markServiceByLabel = "@label"
 )
 
-// MarksLevel is the ipam.Level from which a node publishes Marks.
-const MarksLevel = 7
-
 // Marks holds the facts that tell a container's replicas from its namesakes, besides its project and service.
 type Marks struct {
 	Connected      bool `json:"connected,omitempty"`      // the container is in a connected Docker network
