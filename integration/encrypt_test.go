@@ -26,8 +26,7 @@ func (n *node) setEncrypt(value string) string {
 	return string(out)
 }
 
-// trustSwitch replaces encrypt=auto by encrypt=remote, as the owner of a LAN with public addresses does. A cluster with
-// a member of an older release has no such value, and takes plain routes anyway.
+// trustSwitch replaces encrypt=auto by encrypt=remote, as the owner of a LAN with public addresses does.
 func (n *node) trustSwitch() {
 	n.t.Helper()
 	err := n.withLeader(func() error {
@@ -40,8 +39,7 @@ func (n *node) trustSwitch() {
 			return err
 		})
 	})
-	mayBeOlderRelease := n.build != "" || api.CodeOf(err) == api.CodeConflict
-	if err != nil && !mayBeOlderRelease {
+	if err != nil {
 		n.t.Fatalf("set encrypt=remote: %v\n%s", err, n.tail())
 	}
 }

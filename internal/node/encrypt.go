@@ -10,7 +10,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/network/reach"
@@ -20,9 +19,8 @@ import (
 const (
 	// tunnelProbeTimeout is how long another member may take to probe its tunnels.
 	tunnelProbeTimeout = 8 * time.Second
-	// adoptInterval is the time between two inspections of the setting encrypt. It grows to maxAdoptInterval while
-	// tunnels do not answer.
-	adoptInterval, maxAdoptInterval = 2 * time.Second, 30 * time.Second
+	// adoptInterval is the time between two inspections of the setting encrypt.
+	adoptInterval = 2 * time.Second
 )
 
 // blockPlain installs the rules that drop unencrypted packets to and from peers that must use the tunnel.
@@ -52,36 +50,21 @@ func (p *parts) runWays(ctx context.Context) error {
 	return err
 }
 
-// adoptEncryptDefault stores encrypt=auto in an upgraded cluster that has no value, as soon as that cuts no traffic. It
-// acts only while this node leads, and runs until ctx ends.
+// adoptEncryptDefault stores encrypt=auto whenever reach.DefaultIsDue, because a restore can bring back a state without the
+// setting. It acts only while this node leads, and runs until ctx ends.
 func (p *parts) adoptEncryptDefault(ctx context.Context) error {
-	for failures := 0; chans.Wait(ctx, chans.TickWithin(backoff.Delay(failures, adoptInterval, maxAdoptInterval))); {
-		var affected []reach.Pair
-		pending := false
+	for chans.Wait(ctx, chans.TickWithin(adoptInterval)) {
+		isDue := false
 		if p.Leads() {
-			p.View(func(s *ipam.State) { affected, pending = reach.PendingDefault(s) })
+			p.View(func(s *ipam.State) { isDue = reach.DefaultIsDue(s) })
 		}
-		if !pending {
-			failures = 0
+		if !isDue {
 			continue
 		}
-		if err := p.storeEncryptDefault(ctx, affected); err != nil {
-			p.log.Debug("encrypt=auto is not stored yet", "err", err)
-			failures++
+		if _, err := p.ProposeOnce(ctx, ipam.SetEncrypt{Value: ipam.EncryptAuto, IfUnset: true}); err != nil {
+			p.log.Debug("cannot store encrypt=auto, will retry", "err", err)
 		}
 	}
-	return nil
-}
-
-// storeEncryptDefault stores encrypt=auto if the tunnels of the affected pairs answer.
-func (p *parts) storeEncryptDefault(ctx context.Context, affected []reach.Pair) error {
-	if len(affected) > 0 && !reach.TunnelsAnswer(affected, p.probeAllTunnels(ctx)) {
-		return errors.New("a tunnel on a link with public addresses does not answer")
-	}
-	if _, err := p.ProposeOnce(ctx, ipam.SetEncrypt{Value: ipam.EncryptAuto, IfUnset: true}); err != nil {
-		return err
-	}
-	p.log.Info("links with public addresses now take the tunnel", "pairs", len(affected))
 	return nil
 }
 

@@ -86,50 +86,24 @@ func TestPublicNodeUsesNoRouter(t *testing.T) {
 	}
 }
 
-func TestDefaultAfterUpgrade(t *testing.T) {
+// TestStoreWithoutEncrypt checks that the default is due only if it changes no path, and that the operator is asked otherwise.
+func TestStoreWithoutEncrypt(t *testing.T) {
 	f := newFixture(t)
-	wantCheck := func(problem, fix string) {
+	expect := func(when string, wantDue bool, wantChecks int) []api.Check {
 		t.Helper()
-		checks := upgradeChecks(f.state, nodeID("a"), 9640)
-		if len(checks) != 1 || !strings.Contains(checks[0].Problem, problem) || !strings.Contains(checks[0].Fix, fix) {
-			t.Errorf("got %+v, want %q and %q", checks, problem, fix)
+		due, checks := DefaultIsDue(f.state), upgradeChecks(f.state, nodeID("a"), 9640)
+		if due != wantDue || len(checks) != wantChecks {
+			t.Fatalf("%s: the default is due: %t; the checks are %+v", when, due, checks)
 		}
+		return checks
 	}
-	upgrade := func(name string) {
-		f.do(ipam.UpdateNode{Node: nodeID(name), Address: linkOf(name).String() + ":9640", Version: ipam.VersionOf("2")})
+	warning := expect("on one public link", false, 1)[0]
+	if !strings.Contains(warning.Problem, "packets to b") || !strings.Contains(warning.Fix, "stellar cluster set encrypt=auto") {
+		t.Errorf("the warning is %+v", warning)
 	}
-	upgrade("a")
-	if _, pending := PendingDefault(f.state); pending {
-		t.Error("the default is due while b is old")
-	}
-	wantCheck("until all nodes are upgraded", "upgrade Stellar on b")
-
-	upgrade("b")
-	affected, pending := PendingDefault(f.state)
-	if !pending || !slices.Equal(affected, []Pair{{"a", "b"}}) {
-		t.Errorf("got %v, pending %t", affected, pending)
-	}
-	wantCheck("packets to b", "open 9640/udp")
-	for name, tt := range map[string]struct {
-		report api.TunnelReport
-		want   bool
-	}{
-		"all answer":           {api.TunnelReport{}, true},
-		"the tunnel is silent": {api.TunnelReport{Pairs: []api.TunnelProbe{{Node: "a", Peer: "b"}}}, false},
-		"an agent is silent":   {api.TunnelReport{Silent: []api.SilentNode{{Node: "b"}}}, false},
-		"another node is down": {api.TunnelReport{Pairs: []api.TunnelProbe{{Node: "a", Peer: "z"}}, Silent: []api.SilentNode{{Node: "z"}}}, true},
-	} {
-		if got := TunnelsAnswer(affected, tt.report); got != tt.want {
-			t.Errorf("%s: got %t", name, got)
-		}
-	}
-
-	f.join("c")
-	upgrade("c")
-	wantCheck("node c has no WireGuard", "modprobe wireguard")
-
+	f.facts("a", nodeID("a"), false)
+	f.facts("b", nodeID("b"), false)
+	expect("at two sites", true, 0)
 	f.do(ipam.SetEncrypt{Value: ipam.EncryptRemote})
-	if _, pending := PendingDefault(f.state); pending || upgradeChecks(f.state, nodeID("a"), 9640) != nil {
-		t.Error("the operator's choice does not end the upgrade")
-	}
+	expect("after the operator's choice", false, 0)
 }

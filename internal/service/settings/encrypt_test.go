@@ -1,26 +1,13 @@
 package settings
 
 import (
-	"context"
-	"errors"
 	"net/netip"
 	"strings"
 	"testing"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore"
 )
-
-// mixedCluster has a member that cannot read ipam.SetEncrypt.
-type mixedCluster struct{ localCluster }
-
-func (c mixedCluster) Propose(ctx context.Context, first ipam.Command, more ...ipam.Command) error {
-	if _, isNew := first.(ipam.SetEncrypt); isNew {
-		return raftstore.ErrOldMember
-	}
-	return c.localCluster.Propose(ctx, first, more...)
-}
 
 // pairOnLink returns a cluster with encrypt=always, whose nodes a and b share the /24 that begins with link.
 func pairOnLink(t *testing.T, link string) localCluster {
@@ -39,25 +26,6 @@ func pairOnLink(t *testing.T, link string) localCluster {
 		t.Fatal(err)
 	}
 	return cluster
-}
-
-func TestSetEncryptWithOlderMember(t *testing.T) {
-	t.Parallel()
-	for _, tt := range []struct {
-		name, link, value string
-		wantErr           error
-		want              string
-	}{
-		{"auto on a private link", "192.168.1.", ipam.EncryptAuto, nil, ""},
-		{"auto on a public link", "192.0.2.", ipam.EncryptAuto, raftstore.ErrOldMember, ipam.EncryptAlways},
-		{"remote", "192.168.1.", ipam.EncryptRemote, raftstore.ErrOldMember, ipam.EncryptAlways},
-	} {
-		cluster := mixedCluster{pairOnLink(t, tt.link)}
-		err := setEncrypt(t.Context(), cluster, tt.value)
-		if got := cluster.state.Setting(ipam.SettingEncrypt); !errors.Is(err, tt.wantErr) || got != tt.want {
-			t.Errorf("%s: stored %q (%v), want %q (%v)", tt.name, got, err, tt.want, tt.wantErr)
-		}
-	}
 }
 
 func TestExitKeepsTunnelOnPublicLink(t *testing.T) {

@@ -43,7 +43,7 @@ func (a Backend) Settings(context.Context) ([]api.Setting, error) {
 	if err != nil {
 		return nil, err
 	}
-	encrypt, relay := ipam.EncryptAuto, "" // The leader stores that value in an upgraded cluster.
+	encrypt, relay := ipam.EncryptAuto, "" // An old store may lack the setting; see reach.DefaultIsDue.
 	var ipv6, named, routers []api.Setting
 	local := a.LocalNames()
 	n.View(func(s *ipam.State) {
