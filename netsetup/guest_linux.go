@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/failpoint"
@@ -38,11 +37,7 @@ func (a *attachment) inside(want guestState) error {
 	if want.addr.Contains(want.gateway) && want.addrFlags == 0 {
 		first.Flags = 0 // The connected route covers the gateway, so onlink is unnecessary.
 	}
-	wasSingle := a.t.Adopted && a.routing.network.routed
-	if !wasSingle {
-		requests = append(requests, a.addGuestAddr(want))
-	}
-	requests = append(requests, setUp(a.guest, a.peer), setUp(a.guest, loIndex),
+	requests = append(requests, a.addGuestAddr(want), setUp(a.guest, a.peer), setUp(a.guest, loIndex),
 		setNeighbour(a.guest, a.peer, want.gateway, want.gatewayMAC, false), addRoute(a.guest, first, nil))
 	switch err := nlx.Sequence(requests...); {
 	case errors.Is(err, unix.EEXIST): // Only addRoute returns this error.
@@ -56,11 +51,6 @@ func (a *attachment) inside(want guestState) error {
 	}
 	if err := a.syncRoutes(want); err != nil {
 		return err
-	}
-	if wasSingle {
-		if err := a.replaceSingleAddr(want); err != nil {
-			return fmt.Errorf("set up %s: %w", a.spec.Ifname, err)
-		}
 	}
 	if err := failpoint.Err(failpoint.NetInside); err != nil {
 		return err
@@ -77,17 +67,6 @@ func (a *attachment) addGuestAddr(want guestState) nlx.Request {
 		request.Send = func() error { return a.guest.AddrAddWithMetric(a.peer, want.addr, want.addrMetric) }
 	}
 	return request
-}
-
-// replaceSingleAddr gives a running container's address the network's prefix length. Earlier releases assigned a /32.
-//
-// Call it after syncRoutes. The kernel adds a connected route for the new prefix, and that route would otherwise
-// briefly capture the traffic.
-func (a *attachment) replaceSingleAddr(want guestState) error {
-	old := &netlink.Addr{IPNet: nlx.IPNet(single(want.addr.Addr()))}
-	return nlx.Sequence(a.addGuestAddr(want), nlx.Request{Op: "delete address " + old.String(), Ignore: unix.EADDRNOTAVAIL, Send: func() error {
-		return a.guest.AddrDel(nlx.ByIndex(a.peer), old)
-	}})
 }
 
 // waitForCarrier waits until both ends of the veth pair can carry packets. The kernel processes a new carrier

@@ -33,13 +33,12 @@ func TestDockerResolver(t *testing.T) {
 	})
 }
 
-// TestLocalSubnet: a container that an earlier release has attached gets its network's prefix, and can add
-// routes through its gateway.
+// TestLocalSubnet: a container has its network's prefix, also after a repair, and can add routes through its gateway.
 func TestLocalSubnet(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, routedMode).ensure()
 	c, _ := b.attach("172.16.0.2"), b.attach("172.16.0.3")
-	c.run("sh", "-ec", "ip addr add 172.16.0.2/32 dev eth0; ip addr del 172.16.0.2/12 dev eth0; ip route del 172.16.0.0/12; ip route del 169.254.1.1")
+	c.run("sh", "-ec", "ip addr del 172.16.0.2/12 dev eth0")
 	for range 2 {
 		if _, _, err := b.n.Attach(t.Context(), c.spec); err != nil {
 			t.Fatal(err)

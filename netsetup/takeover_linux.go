@@ -92,9 +92,6 @@ func (fs *filters) adoptEndpoints(c *nlx.Conn, installed map[string]noderules.En
 // describeCurrent reads the host's interfaces and routes, and uses them to set node.Opened, node.Forwards and
 // node.SourceRoutes. The caller must hold syncMu.
 func (fw *forwarding) describeCurrent(c *nlx.Conn, node *noderules.Node) error {
-	if err := fw.adoptOpened(); err != nil {
-		return err
-	}
 	h, err := fw.observeHost(c)
 	if err != nil {
 		return err

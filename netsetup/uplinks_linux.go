@@ -75,7 +75,6 @@ func (fw *forwarding) uplinkNames() []string { return uplinks.Names(loadOrZero(&
 // forwardingState records the changes made to the uplinks to enable forwarding.
 type forwardingState struct {
 	opened  []nlx.Link // the interfaces on which Stellar has enabled forwarding
-	adopted bool       // adoptOpened has succeeded
 	router  bool       // ip_forward was on
 	warned  string     // the last failure of policy routing that was logged
 	warned6 string     // likewise for IPv6
@@ -94,9 +93,6 @@ func (fw *forwarding) sync(ctx context.Context) error {
 }
 
 func (fw *forwarding) syncLocked(c *nlx.Conn) error {
-	if err := fw.adoptOpened(); err != nil {
-		return err
-	}
 	h, err := fw.observeHost(c)
 	if err != nil {
 		return err
@@ -174,34 +170,6 @@ func hasLink(links []nlx.Link, index int) bool {
 	return slices.ContainsFunc(links, func(l nlx.Link) bool { return l.Index == index })
 }
 
-// adoptOpened migrates the forwarding sysctls that an early release has enabled. Those releases wrote 1, whereas
-// Stellar now writes 2 (uplinks.Opened) so that it can recognise its own changes. adoptOpened leaves the value at 1 if
-// other programs depend on the forwarding. The caller must hold syncMu.
-func (fw *forwarding) adoptOpened() error {
-	if fw.state.adopted {
-		return nil
-	}
-	have, err := fw.filters.installed()
-	if err != nil {
-		return err
-	}
-	if have.OpenedUnmarked {
-		err = fw.inHost(func() error {
-			if global, err := readSysctl(sysctlForward); err != nil || global != "0" {
-				return err
-			}
-			var errs []error
-			for _, name := range have.Opened.IPv4 {
-				_, err := swapConf(name, "forwarding", 1, uplinks.Opened)
-				errs = append(errs, err)
-			}
-			return errors.Join(errs...)
-		})
-	}
-	fw.state.adopted = err == nil
-	return err
-}
-
 // open switches forwarding on for the interfaces that lack it. syncMu is held.
 func (fw *forwarding) open(opened []nlx.Link) error {
 	before := fw.state.opened
@@ -245,9 +213,6 @@ func ignoreAbsent(err error) error {
 // closeOpened switches off the forwarding that we switched on, and then removes the routing
 // rules. syncMu is held.
 func (fw *forwarding) closeOpened(c *nlx.Conn) error {
-	if err := fw.adoptOpened(); err != nil {
-		return err
-	}
 	h, err := fw.observeHost(c)
 	if err != nil {
 		return err

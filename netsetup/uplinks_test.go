@@ -115,19 +115,6 @@ func TestOthersForwarding(t *testing.T) {
 	b.noTransit(side, "switched off on a router")
 }
 
-// TestOpenedByEarlierRelease: its record is taken over, unless others' guests depend on the uplink.
-func TestOpenedByEarlierRelease(t *testing.T) {
-	t.Parallel()
-	for routers, want := range map[string]string{"": "2", `elements = { "vm0" };`: "1"} {
-		b := newBed(t)
-		b.host.Run(t, "sysctl", "net.ipv4.conf.eth0.forwarding=1")
-		b.host.Run(t, "nft", `table inet stellar { set opened { type ifname; elements = { "eth0" }; }; set routers { type ifname; `+routers+` }; }`)
-		if got := b.ensure().sysctl("net.ipv4.conf.eth0.forwarding"); got != want {
-			t.Errorf("routers %q: forwarding %s, want %s", routers, got, want)
-		}
-	}
-}
-
 // TestOpenedBridge: frames still cross a bridge of the host that we made forward.
 func TestOpenedBridge(t *testing.T) {
 	t.Parallel()

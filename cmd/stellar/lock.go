@@ -20,9 +20,8 @@ import (
 )
 
 const (
-	lockName   = "lock"       // flocked while an agent runs; holds its pid
-	formatFile = "FORMAT"     // says that the directory is ours, and what is in it
-	formatTemp = "FORMAT.tmp" // the temporary file of older releases
+	lockName   = "lock"   // flocked while an agent runs; holds its pid
+	formatFile = "FORMAT" // says that the directory is ours, and what is in it
 	dataFormat = "stellar/1\n"
 )
 
@@ -154,7 +153,7 @@ func onlyLeftovers(path string, root *os.Root) error {
 			continue
 		}
 		target, _ := atomicfile.TempTarget(e.Name())
-		if e.Name() != lockName && e.Name() != formatTemp && target != formatFile {
+		if e.Name() != lockName && target != formatFile {
 			return api.Errorf(api.CodeConflict, "data directory %s is not empty and not Stellar's: it has %q and no file %s", path, e.Name(), formatFile).
 				WithHint("choose an empty or new directory with --data-dir")
 		}
@@ -182,9 +181,6 @@ func holdsOnlyDNSState(root *os.Root) bool {
 // markDataDir writes the marker so that it is there as a whole or not at all.
 // membership.Load sweeps the temporary file of an interrupted write.
 func markDataDir(path string) error {
-	if err := os.Remove(filepath.Join(path, formatTemp)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
 	return atomicfile.Write(filepath.Join(path, formatFile), []byte(dataFormat), 0o600)
 }
 

@@ -165,9 +165,7 @@ func TestDataDirThatIsNotOurs(t *testing.T) {
 	}{
 		{"empty", func(string) error { return nil }, "", ""},
 		{"empty and open to all", func(dir string) error { return os.Chmod(dir, 0o777) }, "", ""},
-		{"left by a crash before the marker", func(dir string) error {
-			return errors.Join(touch(dir, lockName, ""), touch(dir, formatTemp, "stel"))
-		}, "", ""},
+		{"left by a crash before the marker", func(dir string) error { return touch(dir, lockName, "") }, "", ""},
 		{"left by a crash while writing the marker", func(dir string) error { return touch(dir, ".FORMAT.123", "stel") }, "", ""},
 		{"emptied while the DNS server ran", func(dir string) error {
 			zone := filepath.Join(dnsDir, dnsZone)
@@ -206,9 +204,6 @@ func TestDataDirThatIsNotOurs(t *testing.T) {
 				defer d.Close()
 				if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
 					t.Errorf("mode = %v, %v", info.Mode(), err)
-				}
-				if _, err := os.Lstat(filepath.Join(dir, formatTemp)); !errors.Is(err, os.ErrNotExist) {
-					t.Errorf("%s was not removed: %v", formatTemp, err)
 				}
 				return
 			}

@@ -17,7 +17,6 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
@@ -30,9 +29,8 @@ const (
 	// maxLoans bounds the tests and checks that a node takes part in at once. With `check --all-nodes`
 	// each other node has one.
 	maxLoans = 1024
-	// takeBackTime bounds the removal of a temporary endpoint. takeBackRetry is between two sweeps.
-	takeBackTime  = 20 * time.Second
-	takeBackRetry = 10 * time.Second
+	// takeBackTime bounds the removal of a temporary endpoint.
+	takeBackTime = 20 * time.Second
 )
 
 // loans are what this node has lent for tests and checks.
@@ -66,22 +64,6 @@ func (l *loans) begin(cancel context.CancelFunc) (id string, end func(), err err
 		l.mu.Unlock()
 		close(x.gone)
 	}, nil
-}
-
-// SweepLoans releases the leases that the temporary endpoints of earlier releases had, if their process
-// was killed. It returns when they are gone, or at ctx's end.
-func (b *Backend) SweepLoans(ctx context.Context, a *agent.Agent) error {
-	for {
-		left, err := a.CollectUnknown(ctx, netsetup.ProbeNamespace, false, func(_, _ string) bool { return false })
-		if len(left) > 0 {
-			b.log.Info("removed the temporary endpoints of a connectivity test", "endpoints", left)
-		}
-		if err == nil || ctx.Err() != nil {
-			return nil
-		}
-		b.log.Warn("cannot remove the temporary endpoints of a connectivity test yet", "err", err)
-		chans.Sleep(ctx, takeBackRetry)
-	}
 }
 
 // LendEndpoints implements server.Connectivity.

@@ -65,7 +65,6 @@ var (
 )
 
 // New returns the backend of a node. parts says what is missing before there are any.
-// Call SweepLoans when the node is up.
 func New(cfg config.Config, id membership.Identity, log *slog.Logger, node Node, ready service.Ready) *Backend {
 	return &Backend{cfg: cfg, id: id, log: log, node: node, ready: ready, loans: newLoans(), probes: &probePool{log: log, open: map[probeSlot]*probeEndpoint{}}}
 }

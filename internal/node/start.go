@@ -242,7 +242,6 @@ func (n *Node) runContainers(ctx context.Context, g *errgroup.Group, p *parts) {
 	g.Go(func() error { return p.External.Run(ctx) })
 	g.Go(func() error { return p.offers.Load().Run(ctx) })
 	g.Go(func() error { return p.DockerEvents.Run(ctx) })
-	g.Go(func() error { return n.SweepLoans(ctx, p.Agent) })
 	onHint := func(key events.Key) { n.containerHinted(p, key) }
 	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold, onHint}) })
 }

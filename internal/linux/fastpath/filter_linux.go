@@ -79,10 +79,7 @@ func (d *Datapath) AttachUplink(c *nlx.Conn, index int) (added bool, err error) 
 	if hook.own != d.uplink.id {
 		err = attachTCX(c, index, d.objects.FromUplink, hook.own)
 	}
-	if err == nil && has != 0 { // an earlier release has added the filter
-		err = errors.Join(deleteFilter(c, index), RemoveEmptyClsact(c, index))
-	}
-	return has == 0 && hook.own == 0, err
+	return hook.own == 0, err
 }
 
 // programAt returns the program ID of a link's fast path filter, or 0 if there is none.

@@ -14,8 +14,8 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestUplinkProgram: a process takes over an uplink from a release that used a tc filter, and from a process that used
-// tcx. It tells another program's tcx program from its own, and leaves the uplink without a qdisc.
+// TestUplinkProgram: a process takes over an uplink from the previous process. It tells another program's tcx program
+// from its own, and leaves the uplink without a qdisc.
 func TestUplinkProgram(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "tc")
@@ -36,15 +36,10 @@ func TestUplinkProgram(t *testing.T) {
 		d, err = Load(c)
 		must(err)
 		defer d.Close()
-		added := false
-		if process == 0 {
-			err = d.uplink.attach(c, uplink.Index, 0)
-		} else {
-			added, err = d.AttachUplink(c, uplink.Index)
-		}
+		added, err := d.AttachUplink(c, uplink.Index)
 		attached, unread := Attached(c)
 		must(errors.Join(err, unread))
-		if added || len(attached) != 1 || attached[uplink.Index] != d.uplink.id {
+		if added != (process == 0) || len(attached) != 1 || attached[uplink.Index] != d.uplink.id {
 			t.Errorf("process %d has program %d; added %t, attached %v", process, d.uplink.id, added, attached)
 		}
 	}

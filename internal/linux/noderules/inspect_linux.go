@@ -47,7 +47,7 @@ func Inspect(keeper *rules.Keeper, want Expected) (Inspection, error) {
 	}
 	b := newBuilder(node)
 	b.isolated, b.shortcuts = want.Isolated, false
-	missing, err := missingParts(w.section, b.tables())
+	missing, _, err := w.section.Missing(b.tables())
 	missing = slices.DeleteFunc(missing, func(p rules.Part) bool { return p.Chain() == layout.Postrouting })
 	return Inspection{Missing: missing, Endpoints: installed.Endpoints}, err
 }
@@ -68,24 +68,6 @@ func (i Inspection) SourceFilterIntact(routed bool) bool {
 func InspectIngress(keeper *rules.Keeper) ([]rules.Part, error) {
 	b := newBuilder(Node{Host: Host{Subnet: anyAddress}, Ingress: &Ingress{}})
 	b.ip.filter(layout.Forward, rules.Forward, beforeIptables, b.checkAllowFrom())
-	return missingParts(newSection(keeper, nil, nil), []rules.Table{b.ip.finish()})
-}
-
-// earlierComment is the comment of a rule that earlier releases have in the chain "prerouting" on every node.
-const earlierComment = "links that are being deleted"
-
-// missingParts returns the parts of the tables that the kernel lacks. After an upgrade, the kernel has the earlier
-// release's rules until the new agent starts. Those rules have other comments, so only their tables can be compared.
-func missingParts(section *rules.Section, tables []rules.Table) ([]rules.Part, error) {
-	missing, _, err := section.Missing(tables)
-	if err != nil || len(missing) == 0 {
-		return nil, err
-	}
-	earlier := newTable(rules.IPv4, nil)
-	earlier.filter(layout.Prerouting, rules.Prerouting, beforeConntrack, oneRule(earlierComment))
-	earlierMissing, _, err := section.Missing([]rules.Table{{Family: rules.IPv4, IPv4Only: true, Chains: earlier.base}})
-	if err != nil || len(earlierMissing) > 0 {
-		return missing, err
-	}
-	return slices.DeleteFunc(missing, func(p rules.Part) bool { return p.Chain() != "" }), nil
+	missing, _, err := newSection(keeper, nil).Missing([]rules.Table{b.ip.finish()})
+	return missing, err
 }

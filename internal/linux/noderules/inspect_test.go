@@ -9,9 +9,8 @@ import (
 	"stellar.io/stellar/internal/testx/nftsave"
 )
 
-// TestInspectEarlierRelease checks that rules with an earlier release's comments do not count as missing, whereas a
-// missing table still does.
-func TestInspectEarlierRelease(t *testing.T) {
+// TestInspectMissingParts checks that a missing table counts as missing, and so do rules with other comments.
+func TestInspectMissingParts(t *testing.T) {
 	t.Parallel()
 	ns := testx.NewNetNS(t)
 	w := startWriter(t, ns, member())
@@ -27,22 +26,15 @@ func TestInspectEarlierRelease(t *testing.T) {
 		return fmt.Sprint(append(found.Missing, ingress...))
 	}
 	saved := nftsave.Save(t, ns)
-	replaceComments := func(comment string) {
-		text := regexp.MustCompile(`comment ".*"`).ReplaceAllString(saved, `comment "`+comment+`"`)
-		if err := nftsave.Load(ns, "flush ruleset\n"+text); err != nil {
-			t.Fatal(err)
-		}
-	}
-	replaceComments("of no release")
-	if missing() == "[]" {
-		t.Error("with foreign rules, nothing is missing")
-	}
-	replaceComments(earlierComment)
-	if got := missing(); got != "[]" {
-		t.Errorf("with an earlier release's rules, missing are %s", got)
-	}
 	ns.Run(t, "nft", "delete table arp stellar")
 	if got, want := missing(), "[table arp stellar]"; got != want {
 		t.Errorf("missing are %s, want %s", got, want)
+	}
+	foreign := regexp.MustCompile(`comment ".*"`).ReplaceAllString(saved, `comment "of another program"`)
+	if err := nftsave.Load(ns, "flush ruleset\n"+foreign); err != nil {
+		t.Fatal(err)
+	}
+	if missing() == "[]" {
+		t.Error("with foreign rules, nothing is missing")
 	}
 }

@@ -14,70 +14,40 @@ import (
 	"stellar.io/stellar/internal/linux/rules"
 )
 
-// formerINet is a table of earlier releases. It kept the host from acting as a router after Stellar had enabled IP
-// forwarding on an uplink.
-var formerINet = rules.TableID{Family: rules.INet, Name: layout.Table}
-
-func formerTables() []rules.TableID {
-	tables := []rules.TableID{formerINet}
-	for _, name := range layout.FormerTables() {
-		for _, family := range []rules.Family{rules.IPv4, rules.IPv6, rules.Bridge} {
-			tables = append(tables, rules.TableID{Family: family, Name: name})
-		}
-	}
-	return tables
-}
-
-// Installed holds the previous agent's settings, as recovered from the kernel's nftables sets. The formats of earlier
-// releases are understood too. A starting agent keeps these settings until it has read the cluster's state.
+// Installed holds the previous agent's settings, as recovered from the kernel's nftables sets. A starting agent keeps
+// these settings until it has read the cluster's state.
 type Installed struct {
 	// Node holds the settings that were read from the nftables sets. It is incomplete, because the agent can determine
 	// the rest by inspecting the host. For example, Node.Docker contains only NoGuests and CustomBridges.
 	Node
 	DockerBridges []string                  // The names of the managed bridges.
 	DockerAddrs   map[netip.Addr]netip.Addr // Docker's address for each lease.
-	// OpenedUnmarked is true if an early release of Stellar enabled IP forwarding, and no other program needs
-	// forwarding. The sysctl alone cannot show this, because that release wrote a plain 1. Later releases write the
-	// recognisable value uplinks.Opened.
-	OpenedUnmarked bool
 }
 
 // Installed recovers the node's settings from the kernel's nftables sets. It does not modify the sets.
 func (w *Writer) Installed(h Host) (Installed, error) {
-	own, former, err := w.section.AllElements()
+	own, err := w.section.Elements()
 	if err != nil {
 		return Installed{}, err
 	}
-	setsOf := func(family rules.Family, formerName string) rules.Elements {
-		if elements, exists := former[rules.TableID{Family: family, Name: formerName}]; exists {
-			return elements
-		}
-		return own
-	}
-	opened, docker := setsOf(formerINet.Family, formerINet.Name), setsOf(rules.IPv4, layout.FormerDocker)
-	installed := Installed{DockerBridges: interfacesIn(docker[bridgeSet]), DockerAddrs: addressPairsIn(docker[toDockerMap]), Node: Node{
+	installed := Installed{DockerBridges: interfacesIn(own[bridgeSet]), DockerAddrs: addressPairsIn(own[toDockerMap]), Node: Node{
 		Host:          h,
 		Endpoints:     parseEndpoints(own, h),
 		Agents:        parseAgents(own[agentSet]),
 		NodeAddrs:     slices.SortedFunc(maps.Keys(addressPairsIn(own[nodeAddrSet])), netip.Addr.Compare),
 		OtherClients:  slices.SortedFunc(maps.Keys(addressPairsIn(own[otherClientSet])), netip.Addr.Compare),
-		TunnelTo:      parseTunnelTo(own[tunnelToSet], h.Subnet.Bits()),
-		TunnelFrom:    prefixesIn(setsOf(rules.IPv4, layout.FormerSources)[tunnelFromSet]),
-		Networks:      ParseNetworks(h.Range, setsOf(rules.IPv4, layout.FormerNetworks)),
-		Ingress:       parseIngress(setsOf(rules.IPv4, layout.FormerIngress)),
-		Opened:        Opened{IPv4: interfacesIn(opened[openedSet]), IPv6: interfacesIn(opened[rules.IPv6Set(openedSet)])},
+		TunnelTo:      parseTunnelTo(own[tunnelToSet]),
+		TunnelFrom:    prefixesIn(own[tunnelFromSet]),
+		Networks:      ParseNetworks(h.Range, own),
+		Ingress:       parseIngress(own),
+		Opened:        Opened{IPv4: interfacesIn(own[openedSet]), IPv6: interfacesIn(own[rules.IPv6Set(openedSet)])},
 		DiscoveryPins: parseDiscoveryPins(own[discoveryPinSet]),
 	}}
 	restorePinOwners(installed.DiscoveryPins, own[pinOwnerSet])
-	if closed, exists := docker[noGuestSet]; exists {
-		installed.Docker = &Docker{NoGuests: prefixesIn(closed), CustomBridges: interfacesIn(docker[customBridgeSet])}
+	if closed, exists := own[noGuestSet]; exists {
+		installed.Docker = &Docker{NoGuests: prefixesIn(closed), CustomBridges: interfacesIn(own[customBridgeSet])}
 	}
-	otherRouters, isEarly := opened["routers"]
-	installed.OpenedUnmarked = isEarly && len(otherRouters) == 0
-	_, installed.RedirectDNS = former[rules.TableID{Family: rules.IPv4, Name: layout.FormerDNS}]
-	if !installed.RedirectDNS {
-		installed.RedirectDNS, err = w.keeper.HasChain(rules.IPv4, layout.Table, layout.DNSNAT)
-	}
+	installed.RedirectDNS, err = w.keeper.HasChain(rules.IPv4, layout.Table, layout.DNSNAT)
 	return installed, err
 }
 
@@ -96,7 +66,7 @@ func Discard(namespace int, opened Opened) error {
 	defer keeper.Close()
 	err := errors.Join(keeper.Section(layout.PortsTable, nil, rules.IPv4, rules.Bridge).Remove(), keeper.Section(layout.BlockedTable, nil, rules.IPv6).Remove())
 	if len(opened.IPv4) == 0 && !opened.hasIPv6() {
-		return errors.Join(err, newSection(keeper, nil, formerTables()).Remove())
+		return errors.Join(err, newSection(keeper, nil).Remove())
 	}
 	b := newBuilder(Node{Opened: opened})
 	b.ip.filter(layout.Forward, rules.Forward, beforeIptables, b.restrictOpenedUplinks())
@@ -104,10 +74,7 @@ func Discard(namespace int, opened Opened) error {
 	if opened.hasIPv6() {
 		tables = append(tables, b.tableWithoutIPv6())
 	}
-	// List the tables of earlier releases for deletion, but spare formerINet. The starting agent still has to read that
-	// table to learn whether an early release enabled IP forwarding.
-	former := slices.DeleteFunc(formerTables(), func(id rules.TableID) bool { return id == formerINet })
-	return errors.Join(err, newSection(keeper, nil, former).Sync(tables, b.elements))
+	return errors.Join(err, newSection(keeper, nil).Sync(tables, b.elements))
 }
 
 // keysOfSize returns the sorted keys that have this many bytes.
@@ -162,18 +129,10 @@ func parseAgents(elements map[string]string) (agents []netip.AddrPort) {
 	return agents
 }
 
-// parseTunnelTo decodes the subnets in a set whose keys were encoded by prefixKey. It also accepts two formats from
-// earlier releases: an address with a mask, and a bare address. A bare address has the prefix length subnetBits.
-func parseTunnelTo(elements map[string]string, subnetBits int) (subnets []netip.Prefix) {
-	for _, key := range keysOfSize(elements, 4) {
-		subnets = append(subnets, netip.PrefixFrom(addrAt(key, 0), subnetBits))
-	}
+// parseTunnelTo decodes the subnets in a set whose keys were encoded by prefixKey.
+func parseTunnelTo(elements map[string]string) (subnets []netip.Prefix) {
 	for _, key := range keysOfSize(elements, 8) {
-		if ones, size := net.IPMask(key[4:]).Size(); size != 0 {
-			subnets = append(subnets, netip.PrefixFrom(addrAt(key, 0), ones))
-		} else {
-			subnets = append(subnets, span{key[:4], key[4:]}.prefix())
-		}
+		subnets = append(subnets, span{key[:4], key[4:]}.prefix())
 	}
 	return slices.DeleteFunc(subnets, func(p netip.Prefix) bool { return !p.IsValid() })
 }
@@ -186,7 +145,7 @@ func parseDiscoveryPins(elements map[string]string) (pins []DiscoveryPin) {
 	return pins
 }
 
-// restorePinOwners sets each pin's Container from the elements of pinOwnerSet. Earlier releases have no such set.
+// restorePinOwners sets each pin's Container from the elements of pinOwnerSet.
 func restorePinOwners(pins []DiscoveryPin, elements map[string]string) {
 	const ownerOffset = unix.IFNAMSIZ + net.IPv4len
 	owners := map[string]string{}

@@ -28,14 +28,14 @@ type Writer struct {
 // NewWriter returns a Writer without changing the kernel. repaired is called after the keeper has undone another
 // program's change of the ruleset. It must neither block nor call the Writer.
 func NewWriter(keeper *rules.Keeper, repaired func()) *Writer {
-	w := &Writer{keeper: keeper, section: newSection(keeper, repaired, formerTables()), blocked: keeper.Section(layout.BlockedTable, repaired, rules.IPv6)}
+	w := &Writer{keeper: keeper, section: newSection(keeper, repaired), blocked: keeper.Section(layout.BlockedTable, repaired, rules.IPv6)}
 	keeper.OnIPv6Failure(w.blocked, BlockedTable())
 	return w
 }
 
-func newSection(keeper *rules.Keeper, repaired func(), former []rules.TableID) *rules.Section {
+func newSection(keeper *rules.Keeper, repaired func()) *rules.Section {
 	section := keeper.Section(layout.Table, repaired, rules.IPv4, rules.ARP, rules.Bridge)
-	section.UpdateInPlace(former...)
+	section.UpdateInPlace()
 	return section
 }
 
@@ -89,7 +89,7 @@ func (w *Writer) Stop() {
 	w.node = nil
 }
 
-// Remove stops the Writer and deletes its tables, including the tables of earlier releases.
+// Remove stops the Writer and deletes its tables.
 func (w *Writer) Remove() error {
 	w.Stop()
 	return errors.Join(w.section.Remove(), w.blocked.Remove())

@@ -1,7 +1,6 @@
 package noderules
 
 import (
-	"net"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -135,7 +134,6 @@ func TestRepair(t *testing.T) {
 		"flush map ip stellar bridge-chains",
 		"flush map ip stellar bridge-chains; add element ip stellar bridge-chains { 10.223.0.0 . 10.223.63.255 : accept }",
 		"add chain ip stellar extra { type filter hook input priority 0; }",
-		"add table ip stellar-networks; add table inet stellar",
 	} {
 		t.Log(damage)
 		ns.Run(t, "nft", damage)
@@ -161,14 +159,11 @@ func TestUnusedBridgeHasNoHooks(t *testing.T) {
 	expectHooks("after the next change", w.Update(func(n *Node) { n.RedirectDNS = false }), true)
 }
 
-// TestParseTunnelTo covers the current format and those of earlier releases.
 func TestParseTunnelTo(t *testing.T) {
 	t.Parallel()
 	for _, want := range prefixes("172.16.4.0/22", "172.31.240.64/26") {
-		for _, key := range []string{prefixKey(want), string(want.Addr().AsSlice()), rules.Key(want.Addr().AsSlice(), net.CIDRMask(want.Bits(), 32))} {
-			if got := parseTunnelTo(map[string]string{key: ""}, want.Bits()); !slices.Equal(got, []netip.Prefix{want}) {
-				t.Errorf("%x is %v, want %s", key, got, want)
-			}
+		if got := parseTunnelTo(map[string]string{prefixKey(want): ""}); !slices.Equal(got, []netip.Prefix{want}) {
+			t.Errorf("got %v, want %s", got, want)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (c Container) updateConf(text []byte) []byte {
 	lines := slices.Collect(strings.Lines(string(text)))
 	at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, managedPrefix) })
 	if at < 0 {
-		if recorded := want.guessFromFile(text).record(text); !bytes.Equal(recorded, text) {
+		if recorded := want.record(text); !bytes.Equal(recorded, text) {
 			return c.updateConf(recorded)
 		}
 		return text
@@ -80,22 +80,6 @@ func (c Container) preferBareNames(lines []string, domain string) {
 			lines[i] = strings.Replace(line, defaultNdots, c.Options[ndots], 1)
 		}
 	}
-}
-
-// guessFromFile guesses which name server and search domain Stellar wrote to a resolv.conf. It is needed for files from
-// earlier releases, which did not record these values in a comment.
-//
-// The guess is normally m, the values that Stellar would write now. But if the file lacks m's domain, the container may
-// have changed networks. The guess then uses the file's first search domain, provided that only its first label
-// differs. An example is old.stellar.internal instead of new.stellar.internal.
-func (m managed) guessFromFile(text []byte) managed {
-	if file, err := parse(text); err == nil && len(file.Search) > 0 && !slices.Contains(file.Search, m.domain) {
-		_, zone, _ := strings.Cut(m.domain, ".")
-		if _, parent, ok := strings.Cut(file.Search[0], "."); ok && parent == zone {
-			m.domain = file.Search[0]
-		}
-	}
-	return m
 }
 
 // addFallback adds c.Fallback after the last name server of a resolv.conf, unless it is already listed.

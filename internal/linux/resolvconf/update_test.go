@@ -49,9 +49,8 @@ func TestUpdateConf(t *testing.T) {
 		{name: "the user's long line",
 			old:  wantHead + "nameserver 172.16.0.1\nsearch default.stellar.internal" + long + "\n",
 			want: backHead + "nameserver 169.254.1.1\nsearch back.stellar.internal" + long + "\n"},
-		{name: "of an earlier release", old: head + strings.TrimPrefix(backConf, backHead), want: backConf},
-		{name: "of an earlier release and network", old: head + "nameserver 169.254.1.1\nsearch default.stellar.internal lan\noptions ndots:1\n", want: backConf},
-		{name: "of an earlier release, with the user's domain", old: head + "search corp.test\n", want: backHead + "search corp.test\n"},
+		{name: "without the comment", old: head + strings.TrimPrefix(backConf, backHead), want: backConf},
+		{name: "without the comment, with the user's domain", old: head + "search corp.test\n", want: backHead + "search corp.test\n"},
 	} {
 		c := inBack(0)
 		if tc.domain != "" {

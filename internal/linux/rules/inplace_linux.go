@@ -11,33 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TableID identifies a table in the kernel.
-type TableID struct {
-	Family Family
-	Name   string
-}
-
 // UpdateInPlace configures the section to rewrite only the sets and chains that have changed, instead of whole tables.
 // It must be called before any other method.
 //
 // In-place updates are faster for large sets. They also avoid the packet loss that staging_linux.go describes.
 // That file handles one section per transaction, so only one in-place section of a Keeper may have interval sets.
-//
-// former lists obsolete tables from earlier releases. They are deleted in the transaction that writes or removes the
-// section.
-func (s *Section) UpdateInPlace(former ...TableID) { s.inPlace, s.former = true, former }
-
-// AllElements is like Elements, but also returns the set elements that earlier releases left in the kernel. It reads
-// them from the obsolete tables that were passed to UpdateInPlace.
-func (s *Section) AllElements() (own Elements, former map[TableID]Elements, err error) {
-	s.keeper.mu.Lock()
-	defer s.keeper.mu.Unlock()
-	have, err := s.read()
-	if err != nil {
-		return nil, nil, err
-	}
-	return have.elements, have.former, nil
-}
+func (s *Section) UpdateInPlace() { s.inPlace = true }
 
 // checkRestorable returns an error if d's tables would grow too large to restore after `nft flush ruleset`. An in-place
 // update sends only the differences, but a restore sends the complete tables in one transaction. The caller holds the

@@ -20,12 +20,11 @@ import (
 type state struct {
 	parts    []found // in the kernel's order
 	elements Elements
-	sets     map[setID]string     // the result of definitionOf for each set
-	former   map[TableID]Elements // see Section.UpdateInPlace
+	sets     map[setID]string // the result of definitionOf for each set
 }
 
 func newState() *state {
-	return &state{elements: Elements{}, sets: map[setID]string{}, former: map[TableID]Elements{}}
+	return &state{elements: Elements{}, sets: map[setID]string{}}
 }
 
 // found is a part with what tells it from others that look alike. The kernel never gives
@@ -82,16 +81,6 @@ func (st *state) readSection(c *nftables.Conn, s *Section) error {
 	tables, err := c.ListTables()
 	if err != nil {
 		return fmt.Errorf("list tables: %w", err)
-	}
-	for _, t := range tables {
-		if id := (TableID{t.Family, t.Name}); slices.Contains(s.former, id) {
-			former := newState()
-			if err := former.readSets(c, t); err != nil {
-				return err
-			}
-			st.former[id] = former.elements
-			st.parts = append(st.parts, found{Part: Part{Family: t.Family, table: t.Name}})
-		}
 	}
 	for _, family := range s.families {
 		for _, t := range tables {
@@ -273,11 +262,6 @@ func queueReplacement(c *nftables.Conn, drafts []draft, there []*nftables.Table)
 				if err := add(c, c.AddTable(t), d.tables[i], d.elements); err != nil {
 					return err
 				}
-			}
-		}
-		for _, t := range there {
-			if slices.Contains(d.section.former, TableID{t.Family, t.Name}) {
-				c.DelTable(t)
 			}
 		}
 	}

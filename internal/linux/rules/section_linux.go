@@ -29,8 +29,7 @@ type Section struct {
 	name     string
 	families []Family
 	repaired func()
-	inPlace  bool      // see UpdateInPlace
-	former   []TableID // likewise
+	inPlace  bool // see UpdateInPlace
 
 	source []Table // as given last
 	tables []Table // compiled from source

@@ -41,24 +41,6 @@ const (
 // LinkTable returns the name of the table for a container's interface in a connected network.
 func LinkTable(ifname string) string { return linkTablePrefix + ifname }
 
-// These are the names of obsolete tables that earlier releases created on the host. Those releases also created the
-// table "inet stellar", which shares its name with Table.
-const (
-	FormerNetworks  = "stellar-networks"
-	FormerIngress   = "stellar-ingress"
-	FormerSources   = "stellar-sources"
-	FormerDNS       = "stellar-dns"
-	FormerDocker    = "stellar-docker"
-	FormerForward   = "stellar-forward"
-	FormerReplies   = "stellar-replies"
-	FormerDiscovery = "stellar-discovery"
-)
-
-// FormerTables returns the names of all tables that Table replaces.
-func FormerTables() []string {
-	return []string{FormerNetworks, FormerIngress, FormerSources, FormerDNS, FormerDocker, FormerForward, FormerReplies, FormerDiscovery}
-}
-
 // These are the base chains of Table, in the order in which packets pass them.
 const (
 	Prerouting     = "prerouting"
@@ -110,9 +92,9 @@ const (
 	IptablesDocker = "STELLAR-DOCKER"
 )
 
-// IsOwn reports whether Stellar writes or has written a table of this name, on a host or in a container.
+// IsOwn reports whether Stellar writes a table of this name, on a host or in a container.
 func IsOwn(table string) bool {
-	return slices.Contains(append(FormerTables(), Table, PortsTable, BlockedTable, ExitTable, GuestExitTable, DNSRelayTable), table) || strings.HasPrefix(table, linkTablePrefix)
+	return slices.Contains([]string{Table, PortsTable, BlockedTable, ExitTable, GuestExitTable, DNSRelayTable}, table) || strings.HasPrefix(table, linkTablePrefix)
 }
 
 // Simulated reports whether `stellar check` and `stellar trace` evaluate the given Stellar chain rule by rule, as they
