@@ -40,7 +40,6 @@ func (m Machine) Join(ctx context.Context, spec api.JoinSpec) (joined api.Joined
 	}
 	token := strings.NewReader(spec.Token.Reveal() + "\n")
 	out, err := m.RunInput(ctx, token, token.Size(), `stellar -o json cluster join "$@"`, append(args, "--", spec.Address)...)
-	joined.Changed = true // The output of an older release lacks the field.
 	err = m.decode(out, err, &joined)
 	return joined, err
 }

@@ -99,7 +99,6 @@ func (c *Cluster) planRequests(networks []Network, existing []api.Network) (r pr
 		// Use nerdctl's containerd namespace even for Docker, so that machines with nerdctl can join the project. Docker's
 		// containers can still use the networks (see admits).
 		own.Namespace = nerdctlNamespace
-		own.Docker = true
 	}
 	for _, n := range networks {
 		have, exists := NetworkNamed(existing, n.Name)
@@ -108,7 +107,7 @@ func (c *Cluster) planRequests(networks []Network, existing []api.Network) (r pr
 			// The network belongs to another project, but does not exist yet. Create it on that project's behalf. Claiming
 			// the network for the current project would make the other project's `up` fail.
 			r.uses = append(r.uses, n.Owner)
-			r.specs = append(r.specs, api.ProjectSpec{Name: n.Owner, Namespace: own.Namespace, Join: c.Line.Switch("join"), Networks: []api.ProjectNetwork{n.ProjectNetwork}, Docker: own.Docker})
+			r.specs = append(r.specs, api.ProjectSpec{Name: n.Owner, Namespace: own.Namespace, Join: c.Line.Switch("join"), Networks: []api.ProjectNetwork{n.ProjectNetwork}})
 			continue
 		case n.External && !exists:
 			return r, api.Errorf(api.CodeNotFound, "%w", missingNetworkError(n.Key)).
@@ -141,7 +140,7 @@ func (c *Cluster) planRequests(networks []Network, existing []api.Network) (r pr
 			//   - The current project has used the owner's networks before.
 			r.specs = append(r.specs, api.ProjectSpec{
 				Name: have.Project, Namespace: own.Namespace, Join: c.Line.Switch("join") || n.External || slices.Contains(c.Local.own.Uses, have.Project),
-				Networks: []api.ProjectNetwork{{Name: n.Name, Internal: have.Internal}}, Docker: own.Docker,
+				Networks: []api.ProjectNetwork{{Name: n.Name, Internal: have.Internal}},
 			})
 		}
 	}

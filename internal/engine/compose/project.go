@@ -68,9 +68,8 @@ type ServiceConfig struct {
 		} `yaml:"restart_policy"`
 	} `yaml:"deploy"`
 
-	// Only the Docker engine sets the remaining fields.
-	Keys       map[string]any    `yaml:"-"` // all keys of the service, including keys without a field above
-	KeptLabels map[string]string `yaml:"-"` // labels that an earlier release generated, and that the override file must keep
+	// Only the Docker engine sets this field.
+	Keys map[string]any `yaml:"-"` // all keys of the service, including keys without a field above
 }
 
 // SourceConfig is an entry of the top-level `volumes`, `secrets` or `configs`.

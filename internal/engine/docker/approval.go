@@ -62,8 +62,7 @@ func (c *Compose) sayRestarts(j *joining) (restarts []api.DockerContainer) {
 }
 
 // sayRecreations prints and returns the containers that compose will recreate because Stellar's labels change.
-// `unlabelled` lists the services that lose their old labels.
-func (c *Compose) sayRecreations(ctx context.Context, services, unlabelled []string) (recreated []string) {
+func (c *Compose) sayRecreations(ctx context.Context, services []string) (recreated []string) {
 	if !c.updatesContainers() {
 		return nil
 	}
@@ -71,21 +70,11 @@ func (c *Compose) sayRecreations(ctx context.Context, services, unlabelled []str
 	if c.line.Verb == compose.OverrideVerb {
 		subject = "The next `docker compose up`"
 	}
-	say := func(name, cause string) {
-		if !slices.Contains(recreated, name) {
-			recreated = append(recreated, name)
-			c.env.Say("%s will recreate %s once, because %s. Files outside its volumes will be lost.", subject, name, cause)
-		}
-	}
-	for _, service := range unlabelled {
-		for _, name := range c.oldLabels[service].containers {
-			say(name, "it no longer needs Stellar's network labels")
-		}
-	}
 	_, linkingOut := c.unlabelledLinks(ctx, c.project)
 	for _, k := range linkingOut {
-		if slices.Contains(services, k.service()) {
-			say(k.name(), "its link to another machine needs a label")
+		if slices.Contains(services, k.service()) && !slices.Contains(recreated, k.name()) {
+			recreated = append(recreated, k.name())
+			c.env.Say("%s will recreate %s once, because its link to another machine needs a label. Files outside its volumes will be lost.", subject, k.name())
 		}
 	}
 	return recreated

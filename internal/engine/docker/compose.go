@@ -50,7 +50,6 @@ type Compose struct {
 	inStellar []api.Network            // the cluster's networks before the command; nil if they were not listed
 	managed   map[string]string        // maps each Docker network that the agent manages to its Stellar network
 	connected map[string]string        // maps each connected Docker network of this command to its Stellar network
-	oldLabels map[string]oldLabels     // by service; see oldlabel.go
 	alone     bool                     // true unless the cluster is known to have another node
 }
 

@@ -25,10 +25,10 @@ func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }
 func (c container) service() string { return c.Config.Labels["com.docker.compose.service"] }
 
 // projectContainers inspects the containers of a project's services, running or not. If project is "", it inspects all
-// projects. The flags are passed to `docker ps`.
-func projectContainers(ctx context.Context, docker, project string, flags ...string) ([]container, error) {
+// projects.
+func projectContainers(ctx context.Context, docker, project string) ([]container, error) {
 	ps := []string{"ps", "--all", "--quiet", "--filter", compose.ProjectFilter(project), "--filter", "label=com.docker.compose.oneoff=False"}
-	out, err := engine.Client{docker}.Output(ctx, append(ps, flags...)...)
+	out, err := engine.Client{docker}.Output(ctx, ps...)
 	if err != nil {
 		return nil, err
 	}

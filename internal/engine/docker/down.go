@@ -123,8 +123,6 @@ func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 		c.env.Warn("the links of %s do not reach other machines until you type `%s up -d`, which recreates it", k.name(), c.typed)
 	}
 	c.leaveLinksToDocker(ctx, c.project)
-	c.readOldLabels(ctx)
-	c.keepOldLabels(c.project)
 	c.recordFiles(ctx, cl, c.saveSelection(ctx, c.withoutAbsentNetworks(c.project)))
 }
 

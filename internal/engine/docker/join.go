@@ -3,7 +3,9 @@ package docker
 import (
 	"context"
 	"slices"
+	"strings"
 
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/engine/compose"
@@ -22,9 +24,8 @@ type joining struct {
 	outcomes   []api.DockerNetworkOutcome // the predicted outcomes, also of the networks that will be connected
 	causes     map[string]string          // why a network is not managed, by Docker's name
 
-	connection    api.DockerConnection
-	connections   []api.DockerConnectionOutcome // the predicted outcomes of the connection
-	unconnectable []compose.Network             // the networks whose options rule out a connection
+	connection  api.DockerConnection
+	connections []api.DockerConnectionOutcome // the predicted outcomes of the connection
 }
 
 // connect marks the named Docker network to be connected in place. `cause` explains why it is not managed.
@@ -52,20 +53,15 @@ func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, services 
 		return err
 	}
 	exposure := c.exposure(ctx, cl, j, services)
-	unlabelled := c.droppingOldLabels(services, j.unconnectable)
-	actions := c.announce(j, c.sayRecreations(ctx, services, unlabelled), exposure)
+	actions := c.announce(j, c.sayRecreations(ctx, services), exposure)
 	if err := c.cluster.Approve(ctx, cl, j.networks, actions); err != nil {
 		return err
 	}
 	if c.line.Switch("dry-run") {
 		c.updateManaged(j.conversion, api.DockerConversionResult{Networks: j.outcomes})
-	} else if err := c.carryOut(ctx, cl, j); err != nil {
-		return err
+		return nil
 	}
-	for _, service := range unlabelled {
-		delete(c.oldLabels, service)
-	}
-	return nil
+	return c.carryOut(ctx, cl, j)
 }
 
 // planConversion decides which networks the agent manages, and marks the other networks for connection.
@@ -85,7 +81,7 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 		existing := c.inDocker[n.Name]
 		switch {
 		case existing.id != "" && existing.managedFor == "":
-			// The request omits a plain network, because an agent of release 28fd888c would convert it.
+			// An existing plain network is always connected, so the agent has nothing to convert or to record.
 			j.conversion.Networks = withoutSpec(j.conversion.Networks, n.Name)
 			j.outcomes = append(j.outcomes, api.DockerNetworkOutcome{Name: n.Name, OldRange: n.OldRange, NewRange: n.NewRange})
 			j.connect(n.Name, "it already exists")
@@ -104,8 +100,8 @@ func (c *Compose) planConversion(ctx context.Context, cl *client.Client, network
 	return j, nil
 }
 
-// planConnection sends j.connection to the agent as a dry run. It first moves the networks whose options rule out a
-// connection to j.unconnectable. Such a network causes only a warning, so that the project still starts on this machine.
+// planConnection sends j.connection to the agent as a dry run. It first leaves out the networks whose options rule out a
+// connection. Such a network causes only a warning, so that the project still starts on this machine.
 func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *joining, services []string) error {
 	for _, n := range slices.Clone(j.networks) {
 		if _, isMarked := j.causes[n.Source]; !isMarked {
@@ -121,7 +117,7 @@ func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *join
 			}
 			continue
 		}
-		j.unconnectable, j.connection.Networks = append(j.unconnectable, n), withoutSpec(j.connection.Networks, n.Source)
+		j.connection.Networks = withoutSpec(j.connection.Networks, n.Source)
 		if slices.ContainsFunc(services, func(service string) bool { return c.isLabelledFor(service, n.Name) }) {
 			c.env.Warn("network %s cannot be connected, because %s; only its services with the label stellar.io/network reach other machines", n.Source, cause)
 			continue
@@ -140,6 +136,11 @@ func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *join
 	result, err := cl.ConnectDocker(ctx, call)
 	j.connections = result.Networks
 	return err
+}
+
+// isLabelledFor reports whether the compose file attaches a service to a Stellar network by the label stellar.io/network.
+func (c *Compose) isLabelledFor(service, network string) bool {
+	return slices.Contains(strings.Split(c.project.Services[service].Labels[labels.Network], ","), network)
 }
 
 // refuseChangedInternal returns an error if a network's `internal` setting differs between the compose file and Docker.

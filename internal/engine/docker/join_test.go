@@ -17,8 +17,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// joiningAgent is a fake agent that would replace the network shop_default, unless the request has an obstacle. Like release
-// 28fd888c, it would also replace a plain network.
+// joiningAgent is a fake agent that would replace the network shop_default, unless the request has an obstacle. It would
+// even replace a plain network, so the tests notice if the command asks for that.
 type joiningAgent struct {
 	*apitest.Backend
 	joinCase
@@ -84,14 +84,12 @@ type joinCase struct {
 	inspected        string // the existing network as JSON
 	state            api.DockerNetworkState
 	others           []api.DockerContainer
-	hasOldLabels     bool
 	hasUncertainMAC  bool
 	hasDataElsewhere bool  // The project is split, and app has its data on the other machine.
 	clusterRefusal   error // the cluster's answer to a request for the project's networks
 	refusal, answer  error // the agent's answer to a connection, and the user's answer to a question
 
 	changes, question, message string
-	keepsLabels                bool
 }
 
 // prepare returns the command with a fake docker program, and the buffer that receives its messages.
@@ -101,9 +99,6 @@ func (tt joinCase) prepare(t *testing.T) (*Compose, *strings.Builder) {
 	c, messages := inShop(t, project, emptyOverride, strings.Fields(cmp.Or(tt.args, "up"))...)
 	c.env.Say = c.env.Warn
 	labels := fmt.Sprintf(`%q: "shop", "com.docker.compose.service": "app", %q: "compose.yaml"`, compose.ProjectLabel, configFilesLabel)
-	if tt.hasOldLabels {
-		labels += `, "stellar.io/network": "shop-default", "stellar.io/aliases.shop-default": "api"`
-	}
 	script := `#!/bin/sh
 case "$*" in
 'network ls'*) echo '1|false|shop|` + tt.managedFor + `|shop_default' ;;
@@ -144,13 +139,6 @@ func (tt joinCase) run(t *testing.T) {
 	if strings.Contains(said, "stop shop-app-1") {
 		t.Errorf("a routine step has a line of its own:\n%s", said)
 	}
-	c.keepOldLabels(c.project)
-	text := string(c.savedOverride(c.project))
-	for _, label := range []string{`"stellar.io/network": "shop-default"`, `"stellar.io/aliases.shop-default": "api"`} {
-		if strings.Contains(text, label) != tt.keepsLabels {
-			t.Errorf("want the label %s: %t, got:\n%s", label, tt.keepsLabels, text)
-		}
-	}
 }
 
 func TestJoinNetworks(t *testing.T) {
@@ -158,6 +146,7 @@ func TestJoinNetworks(t *testing.T) {
 		subnet  = "ipam: {config: [{subnet: 172.29.1.0/24}]}"
 		noICC   = `driver_opts: {com.docker.network.bridge.enable_icc: "false"}`
 		later   = `driver_opts: {com.docker.network.bridge.sealed: "true"}`
+		label   = "labels: {stellar.io/network: shop-default}"
 		restart = "restart shop-app-1"
 	)
 	no, wiki := errors.New("no"), []api.DockerContainer{{Name: "wiki-1", Project: "wiki"}}
@@ -184,14 +173,9 @@ func TestJoinNetworks(t *testing.T) {
 		"unknown option, connected": {network: later, state: api.DockerConnected, changes: "connect"},
 		"local link":                {network: subnet, service: `links: ["db:sql"]`, changes: "connect"},
 		"remote link":               {network: subnet, service: `external_links: ["far:sql"]`, changes: "connect", question: "recreate shop-app-1"},
-		"labels":                    {network: subnet, hasOldLabels: true, changes: "connect", question: "recreate shop-app-1", message: "will recreate shop-app-1 once"},
-		"labels, run":               {args: "run --use-aliases app", network: subnet, hasOldLabels: true, changes: "connect", keepsLabels: true},
-		"labels, up db":             {args: "up db", network: subnet, hasOldLabels: true, keepsLabels: true},
-		"labels, no ICC":            {network: noICC, hasOldLabels: true, message: "only its services with the label stellar.io/network reach", keepsLabels: true},
-		"labels, refusal":           {network: subnet, hasOldLabels: true, refusal: errors.New("too many"), message: "too many", keepsLabels: true},
-		"user's labels": {
-			network: subnet, service: "labels: {stellar.io/network: shop-default, stellar.io/aliases.shop-default: api}", hasOldLabels: true, changes: "connect",
-		},
+		"refusal":                   {network: subnet, refusal: errors.New("too many"), message: "too many"},
+		"label":                     {network: subnet, service: label, changes: "connect"},
+		"label, no ICC":             {network: noICC, service: label, message: "only its services with the label stellar.io/network reach"},
 	} {
 		t.Run(name, tt.run)
 	}

@@ -56,7 +56,6 @@ func (c *Compose) up(ctx context.Context) error {
 	}
 	project, local := c.wholeProject(ctx), c.cluster.Local
 	c.leaveLinksToDocker(ctx, project)
-	c.keepOldLabels(project)
 	if !offline {
 		c.recordFiles(ctx, cl, c.saveSelection(ctx, project))
 	}

@@ -17,7 +17,7 @@ import (
 //
 // A container needs no label to select its networks and aliases, because the agent reads both from Docker. The plan
 // omits such labels, so that a plain `docker compose up` sees the same configuration and does not recreate the
-// container. The exception is KeptLabels, the labels that an earlier release has already given the service.
+// container.
 func newPlan(p *compose.Project, run *compose.OneOff) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {
 		if owner := s.Config.NetworkMode.Service(); owner != "" {
@@ -33,7 +33,6 @@ func newPlan(p *compose.Project, run *compose.OneOff) *compose.Plan {
 		delete(s.Labels, labels.DNS) // Docker's embedded DNS server already forwards to the service's `dns` servers.
 		delete(s.Labels, labels.Network)
 		delete(s.Labels, labels.AAAA)
-		maps.Copy(s.Labels, s.Config.KeptLabels)
 	})
 }
 

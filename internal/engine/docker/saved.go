@@ -55,7 +55,6 @@ func (c *Compose) saveOverride(ctx context.Context) error {
 		return err
 	}
 	c.leaveLinksToDocker(ctx, c.project)
-	c.keepOldLabels(c.project)
 	override := c.savedOverride(c.project)
 	if path == "-" || c.line.Switch("dry-run") {
 		_, err := c.env.Stdout.Write(override)

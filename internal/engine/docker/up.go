@@ -26,7 +26,6 @@ func (c *Compose) selectServices(ctx context.Context, cl *client.Client) ([]stri
 	if err := c.ask(ctx, cl); err != nil {
 		return nil, err
 	}
-	c.readOldLabels(ctx)
 	services, err := c.cluster.Select(ctx, cl)
 	if err != nil || c.line.Verb == compose.OverrideVerb {
 		return services, err

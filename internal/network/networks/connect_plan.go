@@ -85,7 +85,7 @@ func (p *connectPlan) planNetwork(r connectRequest, c dockernet.Candidate) error
 	}
 	// Use nerdctl's namespace, as `stellar compose up` does. This lets both Docker and nerdctl machines join.
 	p.projects = append(p.projects, api.ProjectSpec{
-		Name: owner, Namespace: defaultNamespace, Docker: true, Join: shared.MayShareNetworks(),
+		Name: owner, Namespace: defaultNamespace, Join: shared.MayShareNetworks(),
 		Networks: []api.ProjectNetwork{definition},
 	})
 	if standalone := standaloneProject(c.Network); owner != standalone && owner != c.Project {

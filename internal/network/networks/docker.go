@@ -44,7 +44,7 @@ func (b *Backend) joinStandalone(ctx context.Context, p *Parts, n Network, s api
 		return api.NetworkDetail{}, api.Errorf(api.CodeConflict, "`stellar docker connect` has already created the network %s with other settings", n.Name).
 			WithHint(fmt.Sprintf("type `stellar network create %s --docker --internal=%t`; afterwards `stellar network set` can change its settings", n.Name, n.Access.Internal))
 	}
-	_, err := b.UpProject(ctx, api.ProjectSpec{Name: n.Project.Name, Join: true, Docker: true, Networks: []api.ProjectNetwork{{Name: n.Name, Internal: s.Internal}}})
+	_, err := b.UpProject(ctx, api.ProjectSpec{Name: n.Project.Name, Join: true, Networks: []api.ProjectNetwork{{Name: n.Name, Internal: s.Internal}}})
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
