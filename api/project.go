@@ -8,8 +8,7 @@ type ProjectSpec struct {
 	Namespace string // the containerd namespace of the containers; defaults to "default"
 	Join      bool   // allow joining a project that already runs on another node
 	Networks  []ProjectNetwork
-	// Docker is true if Docker runs the project's containers on this node. Without it, an agent below level 9 opens
-	// new networks to private addresses.
+	// Docker is true if Docker runs the project's containers on this node. The agent ignores the field.
 	Docker bool
 }
 
@@ -95,7 +94,7 @@ type PlacementChange struct {
 	Project string
 	Replace bool // clear the recorded services before applying Add
 	Joined  bool // mark the project as joined; false leaves the mark unchanged
-	// JoinedWith lists the node IDs to add to Placement.JoinedWith. An older agent ignores it, and joins as it always has.
+	// JoinedWith lists the node IDs to add to Placement.JoinedWith.
 	JoinedWith []string
 	// Add lists the services to assign to this node. Named lists the services in Add that the user named explicitly, and
 	// Volumes lists the services that keep data in a volume. The three lists are added to Placement.Services, Placement.Named

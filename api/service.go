@@ -68,7 +68,7 @@ type ServiceInstance struct {
 	// cannot reach these networks.
 	PlainEngine bool `json:"plainEngine,omitempty"`
 	// Stateless means that the container is known to have no mount that keeps data. It may be unset if the node has
-	// a record of the project, whose list Volumes has that fact. An older agent never sets it.
+	// a record of the project, whose list Volumes has that fact.
 	Stateless bool `json:"stateless,omitempty"`
 
 	ExposedPorts   []string        `json:"exposedPorts"`   // such as 80/tcp

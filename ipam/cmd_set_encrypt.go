@@ -6,7 +6,7 @@ import "fmt"
 const EncryptLevel = 9
 
 // The values of SettingEncrypt. A cluster from before EncryptLevel may have no value. It chooses its paths as with
-// EncryptRemote until the leader stores EncryptAuto.
+// EncryptRemote until a value is stored.
 const (
 	// EncryptRemote allows plain packets between the nodes of one link, and through an infrastructure router.
 	EncryptRemote = "remote"

@@ -5,12 +5,6 @@ import "fmt"
 // NamedPortsLevel is the Level that introduced LeaseNames.Ports and LeaseNames.HTTPProbe.
 const NamedPortsLevel = 9
 
-// WithoutPorts returns the names without the fields that need NamedPortsLevel.
-func (n LeaseNames) WithoutPorts() LeaseNames {
-	n.Ports, n.HTTPProbe = "", false
-	return n
-}
-
 // hasPorts reports whether the names need a tagLeasePorts record.
 func (n LeaseNames) hasPorts() bool { return n.Ports != "" || n.HTTPProbe }
 

@@ -163,7 +163,7 @@ var sharedAddressSpace = netip.MustParsePrefix("100.64.0.0/10")
 // NeedsRelay reports whether some pair of nodes has no path without a relay. It is a pure function.
 func NeedsRelay(s *ipam.State) bool {
 	policy := Policy{Encrypt: PolicyOf(s).Encrypt || s.IPv6().IsValid(), Relay: true}
-	// An upgraded cluster without a value gets its relay before the leader stores the default.
+	// An upgraded cluster without a value gets its relay before the default is stored.
 	policy.EncryptPublic = s.Setting(ipam.SettingEncrypt) != ipam.EncryptRemote
 	var undialled []Side // distinct
 	for m := range s.Nodes() {

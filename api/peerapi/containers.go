@@ -31,8 +31,6 @@ func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainers
 // WatchContainers streams the peer's list of containers in a network. The callback receives each version of the list as
 // an encoded report. WatchContainers runs until ctx ends, the stream breaks or the callback fails. It always returns an
 // error.
-//
-// The peer must support state format version 5 or later (see ipam.Level).
 func (c *Client) WatchContainers(ctx context.Context, network string, each func(report []byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

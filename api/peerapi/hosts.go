@@ -21,7 +21,7 @@ func (h *handler) Hosts(ctx context.Context, m *peerv1.HostsRequest) (*peerv1.Ho
 	return &peerv1.HostsResponse{Report: report}, rpc.Error(err)
 }
 
-// Hosts returns the encoded report of the peer's endpoints. The peer must support ipam.Level 3 or later.
+// Hosts returns the encoded report of the peer's endpoints.
 func (c *Client) Hosts(ctx context.Context, leaderless bool) (report []byte, err error) {
 	m, err := c.peer().Hosts(ctx, &peerv1.HostsRequest{Leaderless: leaderless})
 	return m.GetReport(), c.fail(ctx, err)

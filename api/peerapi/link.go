@@ -40,8 +40,7 @@ func (c *Client) FindMe(ctx context.Context, address string) (reached string, er
 	return m.GetReached(), c.fail(ctx, err)
 }
 
-// ProveLink has the other node do its part of a proof. An older one does not know the
-// question.
+// ProveLink has the other node do its part of a proof.
 func (c *Client) ProveLink(ctx context.Context, nonce Nonce) (heard int, err error) {
 	m, err := c.peer().ProveLink(ctx, &peerv1.ProveLinkRequest{Nonce: nonce[:]})
 	return int(m.GetHeard()), c.fail(ctx, err)

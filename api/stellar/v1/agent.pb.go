@@ -330,8 +330,7 @@ type VersionResponse struct {
 	Commit    string                 `protobuf:"bytes,2,opt,name=commit,proto3" json:"commit,omitempty"`
 	GoVersion string                 `protobuf:"bytes,3,opt,name=go_version,json=goVersion,proto3" json:"go_version,omitempty"`
 	Platform  string                 `protobuf:"bytes,4,opt,name=platform,proto3" json:"platform,omitempty"`
-	// The agent's level of replicated commands. Agents below level 3 report 0, and ignore
-	// allow_from in requests.
+	// The agent's level of replicated commands.
 	Level         int32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -675,7 +674,7 @@ type ClusterInitResponse struct {
 	AllowFrom string `protobuf:"bytes,5,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	// Empty while IPv6 is off.
 	Ipv6Prefix string `protobuf:"bytes,6,opt,name=ipv6_prefix,json=ipv6Prefix,proto3" json:"ipv6_prefix,omitempty"`
-	// The cluster existed already. An older agent refuses a repeated request.
+	// The cluster existed already.
 	Unchanged     bool `protobuf:"varint,7,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

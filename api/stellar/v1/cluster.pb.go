@@ -107,7 +107,7 @@ type ClusterJoinResponse struct {
 	Warnings []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The node follows a server and is no member of Raft.
 	Follows bool `protobuf:"varint,7,opt,name=follows,proto3" json:"follows,omitempty"`
-	// The node was a member already, and has stored nothing new. An older agent never sets this field.
+	// The node was a member already, and has stored nothing new.
 	Unchanged     bool `protobuf:"varint,8,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -736,7 +736,7 @@ type NetworksUpProjectRequest struct {
 	// Take part in a project that runs on another node.
 	Join     bool              `protobuf:"varint,3,opt,name=join,proto3" json:"join,omitempty"`
 	Networks []*ProjectNetwork `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"`
-	// Docker runs the project's containers on this node. Without it, an agent below level 9 opens new networks to private addresses.
+	// Docker runs the project's containers on this node. The agent ignores the field.
 	Docker        bool `protobuf:"varint,5,opt,name=docker,proto3" json:"docker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

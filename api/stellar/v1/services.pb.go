@@ -224,7 +224,7 @@ type ContainerNetworks struct {
 	Networks []string `protobuf:"bytes,10,rep,name=networks,proto3" json:"networks,omitempty"`
 	// Its Docker networks that are neither connected nor managed.
 	PlainNetworks []string `protobuf:"bytes,11,rep,name=plain_networks,json=plainNetworks,proto3" json:"plain_networks,omitempty"`
-	// host, bridge, none or container:ID. Empty for a container that was created in another network, and from an older agent.
+	// host, bridge, none or container:ID. Empty for a container that was created in another network.
 	NetworkMode string `protobuf:"bytes,12,opt,name=network_mode,json=networkMode,proto3" json:"network_mode,omitempty"`
 	// The container was to share another container's network namespace, and is no longer in that namespace.
 	Detached      bool `protobuf:"varint,13,opt,name=detached,proto3" json:"detached,omitempty"`
