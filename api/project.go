@@ -8,8 +8,6 @@ type ProjectSpec struct {
 	Namespace string // the containerd namespace of the containers; defaults to "default"
 	Join      bool   // allow joining a project that already runs on another node
 	Networks  []ProjectNetwork
-	// Docker is true if Docker runs the project's containers on this node. The agent ignores the field.
-	Docker bool
 }
 
 // ProjectNetwork is one network of a project.

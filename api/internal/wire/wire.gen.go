@@ -666,7 +666,6 @@ func init() {
 		for i := 0; i < len(source.Networks); i++ {
 			stellarv1NetworksUpProjectRequest.Networks[i] = apiProjectNetworkToPStellarv1ProjectNetwork(source.Networks[i])
 		}
-		stellarv1NetworksUpProjectRequest.Docker = source.Docker
 		return &stellarv1NetworksUpProjectRequest
 	}
 	FromProjectUp = func(source api.ProjectUp) *v1.NetworksUpProjectResponse {
@@ -1735,7 +1734,6 @@ func init() {
 			for i := 0; i < len((*source).Networks); i++ {
 				apiProjectSpec.Networks[i] = pStellarv1ProjectNetworkToApiProjectNetwork((*source).Networks[i])
 			}
-			apiProjectSpec.Docker = (*source).Docker
 		}
 		return apiProjectSpec
 	}

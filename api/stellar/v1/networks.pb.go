@@ -734,10 +734,8 @@ type NetworksUpProjectRequest struct {
 	// The containerd namespace of its containers; empty: "default".
 	Namespace string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Take part in a project that runs on another node.
-	Join     bool              `protobuf:"varint,3,opt,name=join,proto3" json:"join,omitempty"`
-	Networks []*ProjectNetwork `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"`
-	// Docker runs the project's containers on this node. The agent ignores the field.
-	Docker        bool `protobuf:"varint,5,opt,name=docker,proto3" json:"docker,omitempty"`
+	Join          bool              `protobuf:"varint,3,opt,name=join,proto3" json:"join,omitempty"`
+	Networks      []*ProjectNetwork `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -798,13 +796,6 @@ func (x *NetworksUpProjectRequest) GetNetworks() []*ProjectNetwork {
 		return x.Networks
 	}
 	return nil
-}
-
-func (x *NetworksUpProjectRequest) GetDocker() bool {
-	if x != nil {
-		return x.Docker
-	}
-	return false
 }
 
 type NetworksUpProjectResponse struct {
@@ -3151,13 +3142,12 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"I\n" +
 	"\x17NetworksInForceResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
-	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xb0\x01\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"\x9e\x01\n" +
 	"\x18NetworksUpProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04join\x18\x03 \x01(\bR\x04join\x126\n" +
-	"\bnetworks\x18\x04 \x03(\v2\x1a.stellar.v1.ProjectNetworkR\bnetworks\x12\x16\n" +
-	"\x06docker\x18\x05 \x01(\bR\x06docker\"K\n" +
+	"\bnetworks\x18\x04 \x03(\v2\x1a.stellar.v1.ProjectNetworkR\bnetworksJ\x04\b\x05\x10\x06\"K\n" +
 	"\x19NetworksUpProjectResponse\x12\x14\n" +
 	"\x05added\x18\x01 \x03(\tR\x05added\x12\x18\n" +
 	"\anotices\x18\x02 \x03(\tR\anotices\"`\n" +

@@ -99,7 +99,7 @@ func TestSetInternalAllowFrom(t *testing.T) {
 	}
 }
 
-// TestProjectAllowFrom checks that a project's new networks are closed with either engine, also behind a router, and that
+// TestProjectAllowFrom checks that a project's new networks are closed, also behind a router, and that
 // existing networks keep their sources.
 func TestProjectAllowFrom(t *testing.T) {
 	t.Parallel()
@@ -107,10 +107,9 @@ func TestProjectAllowFrom(t *testing.T) {
 	m, stop := c.start(t.TempDir())
 	defer stop()
 	backend := c.backend(m)
-	up := func(docker bool, network string) {
+	up := func(network string) {
 		t.Helper()
 		spec := shop(api.ProjectNetwork{Name: "opened"}, api.ProjectNetwork{Name: network})
-		spec.Docker = docker
 		if _, err := backend.UpProject(t.Context(), spec); err != nil {
 			t.Fatal(err)
 		}
@@ -128,19 +127,19 @@ func TestProjectAllowFrom(t *testing.T) {
 	}
 	notes := func() (notes []string) {
 		c.View(func(s *ipam.State) {
-			notes = OpenToLAN(s, []string{ipam.DefaultNetwork, "opened", "of-docker", "opened"})
+			notes = OpenToLAN(s, []string{ipam.DefaultNetwork, "opened", "second", "opened"})
 		})
 		return notes
 	}
-	up(false, "of-nerdctl")
+	up("first")
 	propose(ipam.SetNetwork{Name: "opened", AllowFrom: ipam.AllowPrivate})
-	up(true, "of-docker")
+	up("second")
 	wantNotice(t, "without a router", strings.Join(notes(), "\n"), "stellar network set opened --allow-from none")
 	if got := notes(); len(got) != 1 {
 		t.Errorf("got the notes %q, want one", got)
 	}
 
 	propose(ipam.Set{Key: ipam.SettingRouter + string(node), Value: "192.0.2.254"})
-	up(true, "behind-router")
+	up("behind-router")
 	wantNotice(t, "with a router", strings.Join(notes(), "\n"), "")
 }
