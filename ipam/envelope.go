@@ -73,21 +73,12 @@ func decodeEntry(data []byte) (Envelope, need, error) {
 	if data[0] != envelopeVersion {
 		return Envelope{}, n, fmt.Errorf("%w: envelope version %d", ErrUnknownCommand, data[0])
 	}
-	if e, ok := decodeLeases(data[1:]); ok {
-		return e, n, nil
-	}
-	e, err := decodeAny(data[1:], &n)
-	return e, n, err
-}
-
-// decodeAny decodes any entry, without its first byte.
-func decodeAny(data []byte, n *need) (Envelope, error) {
 	m := &ipampb.Envelope{}
-	if err := proto.Unmarshal(data, m); err != nil {
-		return Envelope{}, fmt.Errorf("%w: %w", ErrUnknownCommand, err)
+	if err := proto.Unmarshal(data[1:], m); err != nil {
+		return Envelope{}, n, fmt.Errorf("%w: %w", ErrUnknownCommand, err)
 	}
 	if err := n.read(m.ProtoReflect()); err != nil {
-		return Envelope{}, err
+		return Envelope{}, n, err
 	}
 	e := Envelope{
 		Request:  RequestID{Node: NodeID(m.GetRequest().GetNode()), Seq: m.GetRequest().GetSeq()},
@@ -96,11 +87,11 @@ func decodeAny(data []byte, n *need) (Envelope, error) {
 	for i, p := range m.Commands {
 		c := commandFromPB(p)
 		if c == nil {
-			return Envelope{}, fmt.Errorf("%w: command %d", ErrUnknownCommand, i)
+			return Envelope{}, n, fmt.Errorf("%w: command %d", ErrUnknownCommand, i)
 		}
 		e.Commands = append(e.Commands, c)
 	}
-	return e, nil
+	return e, n, nil
 }
 
 // read notes what a message needs. It refuses one that holds, at any depth, a field or an

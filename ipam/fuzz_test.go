@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"net/netip"
-	"reflect"
-	"slices"
 	"testing"
 )
 
@@ -49,111 +47,28 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// FuzzDecode: what the quick way decodes, the general way decodes to the same, and what
-// is written comes back.
-func FuzzDecode(f *testing.F) {
-	for _, e := range []Envelope{{Commands: leaseCommands()}, {Request: RequestID{nodeID(1), 9}, Commands: leaseCommands()}, {}} {
-		data, err := e.Encode()
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(data)
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		if len(data) == 0 {
-			return
-		}
-		quick, ok := decodeLeases(data[1:])
-		if !ok {
-			return
-		}
-		general, err := decodeAny(data[1:], &need{})
-		if err != nil || !reflect.DeepEqual(quick, general) {
-			t.Fatalf("quick: %+v\ngeneral: %+v, %v", quick, general, err)
-		}
-	})
-}
-
-// leaseCommands are the commands that the quick way knows, with all their fields and
-// without any.
-func leaseCommands() []Command {
+// TestLeaseCommandsRoundTrip checks that lease commands decode to what was encoded, for each kind of owner and address.
+func TestLeaseCommandsRoundTrip(t *testing.T) {
+	t.Parallel()
 	f := Fence{Subnet: SubnetKey{Network: "default", Prefix: mustPrefix("172.16.4.0/22")}, Node: nodeID(1), Epoch: Epoch{1, 300}}
-	var all []Command
+	want := Envelope{Request: RequestID{nodeID(1), 9}}
 	for _, o := range []Owner{owner("a"), {Kind: OwnerCNI, Namespace: "k8s.io", ID: "ü", Created: -1, Interface: "eth1"}} {
 		for _, a := range []netip.Addr{mustAddr("172.16.4.9"), mustAddr("2001:db8::1"), {}} {
-			all = append(all, BindLease{Fence: f, Addr: a, Owner: o, Static: true, Hostname: "web"}, BindLease{Fence: f, Addr: a, Owner: o},
+			want.Commands = append(want.Commands,
+				BindLease{Fence: f, Addr: a, Owner: o, Static: true, Hostname: "web"}, BindLease{Fence: f, Addr: a, Owner: o},
 				MarkLease{f, a, o, Attached}, MarkLease{f, a, o, 0}, ReleaseLease{f, a, o}, FreeLease{f, a, o})
 		}
 		f.Epoch.Counter++
 	}
-	return all
-}
-
-// The quick way is the one that what is written takes.
-func TestDecodeLeases(t *testing.T) {
-	t.Parallel()
-	for _, e := range []Envelope{{Commands: leaseCommands()}, {Request: RequestID{nodeID(1), 9}, Commands: leaseCommands()}} {
-		data, err := e.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		quick, ok := decodeLeases(data[1:])
-		general, err := decodeAny(data[1:], &need{})
-		if !ok || err != nil || !reflect.DeepEqual(quick, general) || !reflect.DeepEqual(quick, e) {
-			t.Errorf("quick %v: %+v\ngeneral: %+v, %v", ok, quick, general, err)
-		}
+	data, err := want.Encode()
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, c := range everyCommand() {
-		data, err := Envelope{Commands: []Command{c}}.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		quick, ok := decodeLeases(data[1:])
-		if general, err := decodeAny(data[1:], &need{}); ok && (err != nil || !reflect.DeepEqual(quick, general)) {
-			t.Errorf("quick %+v\ngeneral: %+v, %v", quick, general, err)
-		}
+	got, err := DecodeEnvelope(data)
+	if err != nil {
+		t.Fatal(err)
 	}
-}
-
-// TestDecodeDamagedLeases damages a sample with each kind of command, address and owner.
-func TestDecodeDamagedLeases(t *testing.T) {
-	t.Parallel()
-	var sample []Command
-	for i, c := range leaseCommands() {
-		if i%7 == 0 {
-			sample = append(sample, c)
-		}
-	}
-	checkDamagedLeases(t, sample)
-}
-
-// checkDamagedLeases cuts and changes an envelope at each byte: decodeLeases must decline
-// it, or agree with decodeAny. The cost is quadratic in the number of commands.
-func checkDamagedLeases(t *testing.T, commands []Command) {
-	for _, e := range []Envelope{{Commands: commands}, {Request: RequestID{nodeID(1), 9}, Commands: commands}} {
-		data, err := e.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		data = data[1:]
-		check := func(i int, d []byte) {
-			quick, ok := decodeLeases(d)
-			if !ok {
-				return
-			}
-			if general, err := decodeAny(d, &need{}); err != nil || !reflect.DeepEqual(quick, general) {
-				t.Fatalf("byte %d: quick %+v\ngeneral: %+v, %v", i, quick, general, err)
-			}
-		}
-		for i := range data {
-			check(i, data[:i])
-			for _, b := range []byte{0, 1, 0x80, 0xff, data[i] ^ 8, data[i] ^ 2} {
-				bad := slices.Clone(data)
-				bad[i] = b
-				check(i, bad)
-			}
-		}
-	}
+	equal(t, "envelope", got, want)
 }
 
 // FuzzRestore: damaged data gives an error of ours or the very state it was

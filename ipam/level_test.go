@@ -98,22 +98,8 @@ func names(root protoreflect.MessageDescriptor) (all []protoreflect.FullName) {
 	return all
 }
 
-// TestEntryLevel: what decodes leases the quick way says the same as the general way.
-func TestEntryLevel(t *testing.T) {
+func TestEntryLevelRefusesGarbage(t *testing.T) {
 	t.Parallel()
-	for _, c := range append(everyCommand(), BindLease{Addr: mustAddr("172.16.0.9"), Owner: ClientOwner("laptop")}) {
-		data, err := Envelope{Commands: []Command{c}}.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		want := need{level: 1}
-		if _, err := decodeAny(data[1:], &want); err != nil {
-			t.Fatal(err)
-		}
-		if got, what, err := EntryLevel(data); err != nil || got != want.level || what != string(want.what.Name()) {
-			t.Errorf("%T: level %d for %q (%v), want %+v", c, got, what, err, want)
-		}
-	}
 	if _, _, err := EntryLevel([]byte{1, 0xff}); err == nil {
 		t.Error("garbage has a level")
 	}
