@@ -206,8 +206,8 @@ func TestDerivedIsRebuilt(t *testing.T) {
 	t.Parallel()
 	s := fullState(t)
 	for f, v := range reflect.ValueOf(s.derived).Fields() {
-		if v.Kind() == reflect.Struct {
-			v = v.FieldByName("root").Elem().FieldByName("entries") // a tree
+		if f.Name == "byNode" {
+			v = reflect.ValueOf(collect(&s.byNode))
 		}
 		if v.Len() == 0 {
 			t.Errorf("the test's state has nothing in %s", f.Name)

@@ -211,15 +211,3 @@ func (t *tree[K, V]) add(k K, v V) error {
 	t.set(k, v)
 	return nil
 }
-
-// last returns the highest key.
-func (t *tree[K, V]) last() (k K, ok bool) {
-	for n := t.root; n != nil; {
-		k, ok = n.entries[len(n.entries)-1].key, true
-		if n.children == nil {
-			break
-		}
-		n = n.children[len(n.children)-1]
-	}
-	return k, ok
-}

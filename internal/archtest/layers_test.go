@@ -70,6 +70,7 @@ var owners = map[string][]string{
 	"github.com/miekg/dns":            {"internal/linux/resolvconf", "internal/network/dns/...", "internal/testx/dnstest", "cmd/stellar/..."},
 	"github.com/godbus/dbus":          {"internal/linux/resolved"},
 	"github.com/boombuler/barcode":    {"cmd/stellar/..."},
+	"github.com/tidwall/btree":        {"ipam"},
 }
 
 // impure lists the standard packages that would let a pure package see the outside world.
@@ -176,6 +177,7 @@ func TestCheckImport(t *testing.T) {
 // TestLightPackages: the binaries that start once per container, and the client library,
 // link only the listed libraries.
 func TestLightPackages(t *testing.T) {
+	ofIPAM := []string{"google.golang.org/protobuf/...", "github.com/tidwall/btree"} // all of these packages import ipam
 	cni := []string{"github.com/containernetworking/cni/...", "github.com/vishvananda/netns", "golang.org/x/sys/...", "golang.org/x/text/..."}
 	allowed := map[string][]string{
 		"cmd/stellar-cni":      cni,
@@ -192,7 +194,7 @@ func TestLightPackages(t *testing.T) {
 		delete(allowed, name)
 		for _, path := range p.Deps {
 			host, _, _ := strings.Cut(path, "/")
-			library := strings.Contains(host, ".") && !matches(path, module+"/...", "google.golang.org/protobuf/...")
+			library := strings.Contains(host, ".") && !matches(path, module+"/...") && !matches(path, ofIPAM...)
 			if library && !matches(path, libraries...) || path == "net/http" && p.Name == "main" {
 				t.Errorf("%s links %s", name, path)
 			}

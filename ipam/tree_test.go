@@ -11,41 +11,6 @@ import (
 	"pgregory.net/rapid"
 )
 
-// check names the first broken rule of the tree's form.
-func (t *tree[K, V]) check(fatal func(...any)) {
-	if t.root == nil {
-		if t.count != 0 {
-			fatal("empty tree counts", t.count)
-		}
-		return
-	}
-	depth, count := -1, 0
-	var walk func(n *treeNode[K, V], level int)
-	walk = func(n *treeNode[K, V], level int) {
-		count += len(n.entries)
-		if len(n.entries) == 0 || len(n.entries) > treeMax {
-			fatal("node with entries:", len(n.entries))
-		}
-		if n.children == nil {
-			if depth >= 0 && depth != level {
-				fatal("leaves at levels", depth, "and", level)
-			}
-			depth = level
-			return
-		}
-		if len(n.children) != len(n.entries)+1 {
-			fatal("entries and children:", len(n.entries), len(n.children))
-		}
-		for _, c := range n.children {
-			walk(c, level+1)
-		}
-	}
-	walk(t.root, 0)
-	if count != t.count {
-		fatal("tree counts", t.count, "has", count)
-	}
-}
-
 func pairs(t *tree[int, int]) map[int]int { return maps.Collect(t.all()) }
 
 // TestTreeAgainstMap runs random operations on a tree and on a map. The pattern
@@ -80,7 +45,9 @@ func TestTreeAgainstMap(t *testing.T) {
 					model[k] = i
 				}
 			}
-			tr.check(func(a ...any) { t.Fatal(a...) })
+			if tr.len() != len(model) {
+				t.Fatalf("len() = %d, want %d", tr.len(), len(model))
+			}
 			if rapid.IntRange(0, 3).Draw(t, "snapshot") == 0 {
 				snapshots = append(snapshots, frozen{tr.snapshot(), maps.Clone(model)})
 			}
@@ -112,35 +79,6 @@ func checkFrom(t *rapid.T, tr *tree[int, int], model map[int]int, from int) {
 	}
 	if _, ok := tr.get(1 << 40); ok {
 		t.Fatal("found what was never put")
-	}
-}
-
-// TestTreeInOrder proves that keys which come in order leave full nodes behind.
-func TestTreeInOrder(t *testing.T) {
-	t.Parallel()
-	tr := newTree[int, int](cmp.Compare[int])
-	const n = 100_000
-	for i := range n {
-		tr.set(i, i)
-	}
-	nodes := 0
-	var walk func(n *treeNode[int, int])
-	walk = func(n *treeNode[int, int]) {
-		nodes++
-		for _, c := range n.children {
-			walk(c)
-		}
-	}
-	walk(tr.root)
-	if limit := n*11/(10*treeMax) + 5; nodes > limit {
-		t.Errorf("%d nodes, want at most %d", nodes, limit)
-	}
-	tr.check(t.Fatal)
-	for i := range n {
-		tr.delete(i)
-	}
-	if tr.root != nil || tr.len() != 0 {
-		t.Error("tree is not empty")
 	}
 }
 
@@ -178,6 +116,26 @@ func TestTreeSnapshotIsolated(t *testing.T) {
 	if _, ok := tr.get(17); !ok {
 		t.Error("a snapshot's delete is in the tree")
 	}
+}
+
+// TestTreeSnapshotBesideReaders has the race detector prove that a snapshot may be taken while others read the tree.
+func TestTreeSnapshotBesideReaders(t *testing.T) {
+	t.Parallel()
+	tr := newTree[int, int](cmp.Compare[int])
+	for i := range 1000 {
+		tr.set(i, i)
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { tr.snapshot() })
+	for k := range tr.from(500) {
+		if v, _ := tr.get(k); v != k {
+			t.Errorf("get(%d) = %d", k, v)
+		}
+	}
+	if last, _ := tr.last(); last != 999 || len(pairs(&tr)) != tr.len() {
+		t.Errorf("last() = %d, len() = %d", last, tr.len())
+	}
+	wg.Wait()
 }
 
 // TestTreeStopsEarly proves that a consumer may stop a walk at any entry.
