@@ -91,8 +91,8 @@ func (r containerRoute) ipv4(index int) *netlink.Route {
 	return route
 }
 
-func (r containerRoute) ipv6(index int) nlx.TableRoute {
-	return nlx.TableRoute{Table: r.table, Route: nlx.Route{Dst: r.dst, Via: r.via, Index: index, Metric: r.metric, Protocol: protocol}}
+func (r containerRoute) ipv6(index int) *netlink.Route {
+	return &netlink.Route{LinkIndex: index, Dst: nlx.IPNet(r.dst), Gw: r.via.AsSlice(), Table: int(r.table), Priority: int(r.metric), Protocol: protocol}
 }
 
 // syncSourceRule adds or deletes the routing rule for packets that a container sends from addr. It also deletes stale

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
@@ -153,11 +154,14 @@ func (e *endpoint6) add(want familyState) error {
 		return err
 	}
 	g, addr := want.guest, want.host.addr
-	batch := []nlx.Message{nlx.MarkedAddr{Index: g.index, Addr: addr, Mark: protocol}.Add(), nlx.SetNeighbour(g.index, g.gateway, g.gatewayMAC, protocol)}
-	for _, r := range g.routes {
-		batch = append(batch, r.ipv6(g.index).Replace())
+	requests := []nlx.Request{
+		addIPv6Addr(e.guest, nlx.MarkedAddr{Index: g.index, Addr: addr, Mark: protocol}),
+		setNeighbour(e.guest, g.index, g.gateway, g.gatewayMAC, true),
 	}
-	if err := e.guest.Batch(batch...); err != nil {
+	for _, r := range g.routes {
+		requests = append(requests, replaceRoute(e.guest, r.ipv6(g.index)))
+	}
+	if err := nlx.Sequence(requests...); err != nil {
 		return fmt.Errorf("set up %s: %w", e.Ifname, err)
 	}
 	if !e.fresh {
@@ -182,24 +186,22 @@ func (e *endpoint6) prune(want guestState) error {
 	if err := errors.Join(errAddrs, errRoutes); err != nil {
 		return err
 	}
-	var batch []nlx.Message
+	var errs []error
 	for _, r := range routes {
 		if !slices.Contains(want.routes, r) {
-			batch = append(batch, r.ipv6(peer).Delete())
+			errs = append(errs, deleteIPv6Route(e.guest, r.ipv6(peer)))
 		}
 	}
 	for _, a := range addrs {
 		if a.Addr != want.addr.Addr() {
-			batch = append(batch, a.Delete())
+			errs = append(errs, deleteIPv6Addr(e.guest, a))
 		}
 	}
-	if want.addr.IsValid() {
-		return e.guest.Batch(batch...)
+	if !want.addr.IsValid() {
+		errs = append(errs, deleteIPv6Neighbour(e.guest, peer, IPv6Gateway))
+		errs = append(errs, syncSourceRule(e.guest, netip.IPv6Unspecified(), peer, false))
 	}
-	if err := e.guest.Batch(append(batch, nlx.DeleteNeighbour(peer, IPv6Gateway))...); err != nil {
-		return err
-	}
-	return syncSourceRule(e.guest, netip.IPv6Unspecified(), peer, false)
+	return errors.Join(errs...)
 }
 
 // waitLocal waits until the kernel accepts packets for a new address. The kernel adds the local route asynchronously
@@ -256,13 +258,38 @@ func enableIPv6(ifname string) [][2]string {
 // deleteHostEntries deletes the route and the neighbour entry for each IPv6 address in addrs. index identifies the host
 // interface that has these entries. Zero addresses are skipped.
 func deleteHostEntries(c *nlx.Conn, index int, addrs ...netip.Addr) error {
-	var batch []nlx.Message
+	var errs []error
 	for _, a := range addrs {
 		if a.IsValid() && index != 0 {
-			batch = append(batch, inMain(hostRoute(index, a, netip.Addr{})).Delete(), nlx.DeleteNeighbour(index, a))
+			errs = append(errs, deleteIPv6Route(c, hostRoute(index, a, netip.Addr{}).Netlink()), deleteIPv6Neighbour(c, index, a))
 		}
 	}
-	return c.Batch(batch...)
+	return errors.Join(errs...)
+}
+
+func addIPv6Addr(c *nlx.Conn, a nlx.MarkedAddr) nlx.Request {
+	return nlx.Request{Op: "add address " + single(a.Addr).String(), Ignore: unix.EEXIST, Send: func() error { return c.AddrAddIPv6(a) }}
+}
+
+func deleteIPv6Addr(c *nlx.Conn, a nlx.MarkedAddr) error {
+	return deleteError("address", a.Addr, c.AddrDel(nlx.ByIndex(a.Index), &netlink.Addr{IPNet: nlx.IPNet(single(a.Addr))}))
+}
+
+func deleteIPv6Route(c *nlx.Conn, r *netlink.Route) error {
+	return deleteError("route", r.Dst, c.RouteDel(r))
+}
+
+func deleteIPv6Neighbour(c *nlx.Conn, index int, a netip.Addr) error {
+	return deleteError("neighbour", a, c.NeighDel(&netlink.Neigh{LinkIndex: index, IP: a.AsSlice()}))
+}
+
+// deleteError adds the object's name to the error of a delete request. It returns nil if the object or its interface is
+// gone, or if IPv6 is disabled on the interface.
+func deleteError(kind string, object fmt.Stringer, err error) error {
+	if ignoreErrno(err, unix.ENOENT, unix.ESRCH, unix.EADDRNOTAVAIL, unix.ENODEV, unix.ENXIO) == nil {
+		return nil
+	}
+	return fmt.Errorf("delete %s %s: %w", kind, object, err)
 }
 
 // attachIPv6 configures IPv6 for the endpoint, and returns the resulting state. It sends no netlink request while IPv6 is off.

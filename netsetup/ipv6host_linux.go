@@ -71,19 +71,20 @@ func syncHostAddr(c *nlx.Conn, addr netip.Addr) (added bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	var batch []nlx.Message
+	var errs []error
 	added = addr.IsValid()
 	for _, a := range have {
 		if a.Addr == addr {
 			added = false
 		} else if ula.Range.Contains(a.Addr) {
-			batch = append(batch, a.Delete())
+			errs = append(errs, deleteIPv6Addr(c, a))
 		}
 	}
 	if added {
-		batch = append(batch, nlx.MarkedAddr{Index: loIndex, Addr: addr, Mark: protocol, Deprecated: true}.Add())
+		add := addIPv6Addr(c, nlx.MarkedAddr{Index: loIndex, Addr: addr, Mark: protocol, Deprecated: true})
+		errs = append(errs, nlx.Sequence(add))
 	}
-	if err = c.Batch(batch...); err == nil && added {
+	if err = errors.Join(errs...); err == nil && added {
 		err = waitLocal(c, addr)
 	}
 	if err != nil {

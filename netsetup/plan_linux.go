@@ -71,7 +71,7 @@ func planEntries(c *nlx.Conn, have foundEntries, want hostEntries) (fixes []fix,
 	case !want.route.Dst.IsValid(), have.route != nil && want.isRoute(*have.route):
 		return fixes, nil
 	case want.addr.Is6():
-		route = append(route, nlx.Request{Op: "set route", Send: func() error { return c.Batch(inMain(want.route).Replace()) }})
+		route = append(route, replaceRoute(c, want.route.Netlink()))
 	case have.route == nil:
 		route = append(route, addRoute(c, want.route.Netlink(), nil))
 	case have.route.Protocol == protocol:
@@ -87,8 +87,6 @@ func addEntries(c *nlx.Conn, want hostEntries) error {
 	fixes, _ := planEntries(c, foundEntries{}, want) // planEntries fails only because of an existing route.
 	return applyFixes(fixes)
 }
-
-func inMain(r nlx.Route) nlx.TableRoute { return nlx.TableRoute{Route: r, Table: unix.RT_TABLE_MAIN} }
 
 // isNeighbour reports whether e, which may be nil, is the wanted neighbour entry.
 func (w hostEntries) isNeighbour(e *netlink.Neigh) bool {

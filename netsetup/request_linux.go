@@ -89,6 +89,10 @@ func addRoute(c *nlx.Conn, r *netlink.Route, ignore error) nlx.Request {
 	return nlx.Request{Op: "add route " + r.Dst.String(), Ignore: ignore, Send: func() error { return c.RouteAdd(r) }}
 }
 
+func replaceRoute(c *nlx.Conn, r *netlink.Route) nlx.Request {
+	return nlx.Request{Op: "set route " + r.Dst.String(), Send: func() error { return c.RouteReplace(r) }}
+}
+
 func deleteRoute(c *nlx.Conn, r *netlink.Route) nlx.Request {
 	return nlx.Request{Op: "delete route " + r.Dst.String(), Ignore: unix.ESRCH, Send: func() error { return c.RouteDel(r) }}
 }

@@ -3,7 +3,6 @@
 //
 //   - sockets in a namespace, without ever leaving a thread there (Dial);
 //   - complete dumps (Dump) and a subscription that survives an overrun (Subscribe);
-//   - several changes in one system call (Batch);
 //   - routes and addresses as comparable netip values;
 //   - requests and attributes for which the library has no typed call, sent with its nl package.
 //

@@ -32,10 +32,11 @@ func (c *Conn) NeighGet(index int, a netip.Addr) (*netlink.Neigh, error) {
 	return netlink.NeighDeserialize(b)
 }
 
-// NeighSetMarked adds or replaces a permanent IPv4 neighbour entry, and tags it with protocol.
+// NeighSetMarked adds or replaces a permanent neighbour entry, and tags it with protocol.
 func (c *Conn) NeighSetMarked(index int, a netip.Addr, mac net.HardwareAddr, protocol uint8) error {
-	m := SetNeighbour(index, a, mac, protocol)
-	return c.change(m.typ, m.flags, m.data...)
+	return c.change(unix.RTM_NEWNEIGH, unix.NLM_F_CREATE|unix.NLM_F_REPLACE,
+		&netlink.Ndmsg{Family: family(a), Index: uint32(index), State: unix.NUD_PERMANENT},
+		nl.NewRtAttr(unix.NDA_DST, a.AsSlice()), nl.NewRtAttr(unix.NDA_LLADDR, mac), nl.NewRtAttr(ndaProtocol, nl.Uint8Attr(protocol)))
 }
 
 // MarkedNeigh is a neighbour entry together with the protocol that created it. Protocol is 0 if the creator is unknown.

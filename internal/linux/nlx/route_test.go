@@ -246,7 +246,7 @@ func TestIPv6RoutesListedOnce(t *testing.T) {
 	must(t, err)
 	add := func(i int) error {
 		dst := netip.MustParsePrefix(fmt.Sprintf("fd00:a::%x/128", i))
-		return writer.Batch(TableRoute{Route{Dst: dst, Index: eth0.Index, Type: unix.RTN_UNICAST, Protocol: 147}, unix.RT_TABLE_MAIN}.Replace())
+		return writer.RouteReplace(Route{Dst: dst, Index: eth0.Index, Type: unix.RTN_UNICAST, Protocol: 147}.Netlink())
 	}
 	const before, meanwhile = 1000, 4000
 	for i := range before {
