@@ -100,6 +100,7 @@ func Dump[T any](list func() ([]T, error)) ([]T, error) {
 	}
 }
 
+// request returns a request that uses c's socket, and so acts on c's namespace.
 func (c *Conn) request(typ, flags int, data ...nl.NetlinkRequestData) *nl.NetlinkRequest {
 	req := nl.NewNetlinkRequest(typ, flags)
 	req.Sockets, req.Data = map[int]*nl.SocketHandle{c.protocol: c.raw}, data
@@ -108,13 +109,14 @@ func (c *Conn) request(typ, flags int, data ...nl.NetlinkRequestData) *nl.Netlin
 
 // change sends a request and waits for its acknowledgement.
 func (c *Conn) change(typ, flags int, data ...nl.NetlinkRequestData) error {
-	return c.execute(c.request(typ, flags|unix.NLM_F_ACK, data...), func([]byte) {})
+	_, err := c.request(typ, flags|unix.NLM_F_ACK, data...).Execute(c.protocol, 0)
+	return err
 }
 
 // get requests one object and returns the reply's payload.
 func (c *Conn) get(typ int, data ...nl.NetlinkRequestData) ([]byte, error) {
-	var replies [][]byte
-	if err := c.execute(c.request(typ, 0, data...), func(b []byte) { replies = append(replies, b) }); err != nil {
+	replies, err := c.request(typ, 0, data...).Execute(c.protocol, 0)
+	if err != nil {
 		return nil, err
 	}
 	if len(replies) != 1 {
@@ -123,13 +125,14 @@ func (c *Conn) get(typ int, data ...nl.NetlinkRequestData) ([]byte, error) {
 	return replies[0], nil
 }
 
-// dump requests all objects of a type and returns the objects that parse accepts.
+// dump requests all objects of a type and returns the objects that parse accepts. parse must not use c.
 func dump[T any](c *Conn, parse func([]byte) (T, bool), typ int, data ...nl.NetlinkRequestData) ([]T, error) {
 	return Dump(func() (all []T, err error) {
-		err = c.execute(c.request(typ, unix.NLM_F_DUMP, data...), func(b []byte) {
+		err = c.request(typ, unix.NLM_F_DUMP, data...).ExecuteIter(c.protocol, 0, func(b []byte) bool {
 			if v, ok := parse(b); ok {
 				all = append(all, v)
 			}
+			return true
 		})
 		return all, err
 	})
