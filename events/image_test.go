@@ -145,6 +145,21 @@ func TestImageLabels(t *testing.T) {
 		{name: "too many labels", image: func(f *fake) descriptor {
 			return f.image(here, labels{"a": strings.Repeat("x", maxKept)})
 		}, unknown: true},
+		{name: "too many entries", image: func(f *fake) descriptor {
+			return f.raw(ociIndex, fmt.Sprintf(`{"manifests":[{"mediaType":%q,"digest":%q}%s]}`,
+				ociManifest, f.image(here, set).Digest, strings.Repeat(",{}", maxTokens/2)))
+		}, unknown: true},
+		{name: "too many short labels", image: func(f *fake) descriptor {
+			short := labels{}
+			for i := range maxTokens / 2 {
+				short[fmt.Sprint(i)] = ""
+			}
+			return f.image(here, short)
+		}, unknown: true},
+		{name: "duplicate keys and invalid UTF-8", image: func(f *fake) descriptor {
+			config := f.raw("x", `{"author":"`+"\xff"+`","config":{"Labels":{"a":"1","a":"2"}}}`)
+			return f.put(ociManifest, map[string]any{"config": config})
+		}, want: labels{"a": "2"}},
 		{name: "two lists of manifests", image: func(f *fake) descriptor {
 			// Go's decoder, containerd's too, merges the second into the first, field by field.
 			brings := f.image(here, set)

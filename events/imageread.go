@@ -1,9 +1,11 @@
 package events
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +21,7 @@ import (
 const (
 	maxBlob       = 4 << 20   // bytes of an index, manifest or config; registries take no larger manifest
 	maxImage      = 16 << 20  // bytes of all these together
+	maxTokens     = 100_000   // JSON tokens in one of these, which bound the memory that decoding takes
 	maxIndexDepth = 3         // of indexes inside indexes
 	maxManifests  = 256       // and as many indexes
 	maxKept       = 256 << 10 // bytes of the labels that are kept
@@ -38,7 +41,7 @@ type imageReader struct {
 	c         *Client
 	left      int          // bytes that may still be read
 	indexes   []string     // digests of what was read
-	manifests manifestList // below these
+	manifests []descriptor // below these
 	configs   []string     // digests of what was read
 	sets      labelSets    // of these
 	kept      int          // bytes of labels in sets
@@ -75,7 +78,7 @@ func (r *imageReader) read(ctx context.Context, root descriptor) (labelSets, err
 func (r *imageReader) walk(ctx context.Context, d descriptor, depth int) error {
 	switch {
 	case d.isManifest():
-		return r.manifests.add(d)
+		return r.addManifest(d)
 	case !d.isIndex() || slices.Contains(r.indexes, d.Digest):
 		return nil // containerd runs nothing else
 	case depth == 0:
@@ -101,6 +104,36 @@ func (r *imageReader) walk(ctx context.Context, d descriptor, depth int) error {
 	return nil
 }
 
+// addManifest notes a manifest once, for the platform that fits best.
+func (r *imageReader) addManifest(d descriptor) error {
+	i := slices.IndexFunc(r.manifests, func(have descriptor) bool { return have.Digest == d.Digest && have.MediaType == d.MediaType })
+	if i >= 0 {
+		if r.manifests[i].Platform.fits(runtime.GOARCH) >= d.Platform.fits(runtime.GOARCH) {
+			return nil
+		}
+		r.manifests = slices.Delete(r.manifests, i, i+1)
+	}
+	if len(r.manifests) == maxManifests {
+		return overLimit("the image has more than %d manifests", maxManifests)
+	}
+	r.manifests = append(r.manifests, d)
+	return nil
+}
+
+// manifestList holds the entries of an index.
+type manifestList []descriptor
+
+// UnmarshalJSON refuses a second list under the same key, because it is not defined which of the two containerd uses.
+func (l *manifestList) UnmarshalJSON(data []byte) error {
+	if *l != nil {
+		return errors.New("index with two lists of manifests")
+	}
+	var entries []descriptor
+	err := json.Unmarshal(data, &entries)
+	*l = append(manifestList{}, entries...)
+	return err
+}
+
 // manifest adds the labels of the manifest's config.
 func (r *imageReader) manifest(ctx context.Context, digest string) error {
 	var manifest struct {
@@ -115,18 +148,25 @@ func (r *imageReader) manifest(ctx context.Context, digest string) error {
 	}
 	var image struct {
 		Config struct {
-			Labels keptLabels `json:"Labels"`
+			Labels map[string]string `json:"Labels"`
 		} `json:"config"`
 	}
-	image.Config.Labels.keep = r.c.cfg.KeepLabel
 	if err := r.json(ctx, config, &image); err != nil {
 		return err
 	}
 	r.configs = append(r.configs, config)
-	r.sets = append(r.sets, image.Config.Labels.kept)
-	for k, v := range image.Config.Labels.kept {
+	var kept map[string]string // a new map, because a map does not shrink
+	for k, v := range image.Config.Labels {
+		if keep := r.c.cfg.KeepLabel; keep != nil && !keep(k) {
+			continue
+		}
+		if kept == nil {
+			kept = make(map[string]string)
+		}
+		kept[k] = v
 		r.kept += len(k) + len(v)
 	}
+	r.sets = append(r.sets, kept)
 	if r.kept > maxKept {
 		return overLimit("the image has more than %d KiB of Stellar-related labels", maxKept>>10)
 	}
@@ -157,8 +197,26 @@ func (r *imageReader) json(ctx context.Context, digest string, into any) error {
 			return overLimit("the image's metadata exceeds %d MiB", maxImage>>20)
 		}
 	}
+	if err := checkTokens(data); err != nil {
+		return fmt.Errorf("blob %s: %w", digest, err)
+	}
 	if err := json.Unmarshal(data, into); err != nil {
 		return fmt.Errorf("blob %s: %w", digest, err)
 	}
 	return nil
+}
+
+// checkTokens refuses JSON of more than maxTokens tokens. It accepts the same syntax as json.Unmarshal.
+func checkTokens(data []byte) error {
+	dec := jsontext.NewDecoder(bytes.NewBuffer(data), json.DefaultOptionsV1())
+	for range maxTokens + 1 {
+		_, err := dec.ReadToken()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return overLimit("an index, manifest or config of the image has more than %d JSON tokens", maxTokens)
 }
