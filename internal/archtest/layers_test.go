@@ -195,7 +195,7 @@ func TestLightPackages(t *testing.T) {
 		for _, path := range p.Deps {
 			host, _, _ := strings.Cut(path, "/")
 			library := strings.Contains(host, ".") && !matches(path, module+"/...") && !matches(path, ofIPAM...)
-			if library && !matches(path, libraries...) || path == "net/http" && p.Name == "main" {
+			if library && !matches(path, libraries...) {
 				t.Errorf("%s links %s", name, path)
 			}
 		}

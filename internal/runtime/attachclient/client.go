@@ -1,7 +1,7 @@
 // Package attachclient calls the agent's attachment service for the programs that
 // a container waits for: the CNI plugins and the wrapper of the OCI runtime. It
-// does what api/client does for everything else, but without Connect, generated
-// messages and net/http: those programs run once per container, and it is their start that
+// does what api/client does for everything else, but without Connect and the generated
+// messages: those programs run once per container, and it is their start that
 // counts. On the wire it is Connect's unary protocol, JSON in one POST.
 //
 // Every error is an *api.Error: the agent's own code and hint, or
@@ -10,9 +10,12 @@
 package attachclient
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
+	"io"
+	"net"
+	"net/http"
 	"strconv"
 	"time"
 
@@ -20,8 +23,9 @@ import (
 )
 
 const (
-	service     = "/stellar.v1.Attachments/"
-	maxResponse = 4 << 20 // bytes; thousands of collected attachments stay far below
+	service     = "http://stellar/stellar.v1.Attachments/"
+	maxHeader   = 64 << 10 // bytes of a response's header
+	maxResponse = 4 << 20  // bytes; thousands of collected attachments stay far below
 )
 
 // Client calls one agent. It is safe for concurrent use; each call makes a
@@ -96,33 +100,64 @@ func (c *Client) Await(ctx context.Context, r api.ContainerRef, pid int) (api.Aw
 	return api.Awaited{Wanted: out.Wanted, Address: out.Address, Ifname: out.Ifname, Ready: out.Ready}, nil
 }
 
-// call does one request. The agent is told a deadline that is a little earlier
-// than ctx's, so that its own reason arrives before ours is all there is.
+// call does one request.
 func (c *Client) call(ctx context.Context, method string, in, out any) error {
 	if c.err != nil {
 		return c.err
 	}
-	body, err := json.Marshal(in)
+	req, err := newRequest(ctx, method, in)
 	if err != nil {
 		return api.Errorf(api.CodeInternal, "%w", err)
 	}
-	timeout := ""
+	// Unlike an http.Client, a transport follows no redirect.
+	transport := &http.Transport{DialContext: c.dial, DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxHeader}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return c.fail(ctx, err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
+	switch {
+	case err != nil:
+		return c.fail(ctx, err)
+	case len(body) > maxResponse:
+		return api.Errorf(api.CodeInternal, "the agent's answer is longer than %d bytes", maxResponse)
+	case resp.StatusCode != http.StatusOK:
+		return refusal(resp.Status, body)
+	}
+	if err := json.Unmarshal(body, out); err != nil {
+		return strange(err, body)
+	}
+	return nil
+}
+
+// newRequest returns a request in Connect's unary protocol. The agent is told a deadline that is a little earlier than
+// ctx's, so that the agent's own error arrives before the client gives up.
+func newRequest(ctx context.Context, method string, in any) (*http.Request, error) {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, service+method, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Connect-Protocol-Version", "1")
 	if end, ok := ctx.Deadline(); ok {
 		left := time.Until(end)
 		ms := (left - min(left/10, 100*time.Millisecond)).Milliseconds()
-		timeout = strconv.FormatInt(max(ms, 1), 10)
+		req.Header.Set("Connect-Timeout-Ms", strconv.FormatInt(max(ms, 1), 10))
 	}
-	got, err := c.post(ctx, method, timeout, body)
-	switch {
-	case errors.Is(err, errLong):
-		return api.Errorf(api.CodeInternal, "%w", err)
-	case err != nil:
-		return c.fail(ctx, err)
-	case !got.ok():
-		return refusal(got)
+	return req, nil
+}
+
+// dial connects to the agent's socket. Its error is a *dialError.
+func (c *Client) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	var d net.Dialer
+	conn, err := d.DialContext(ctx, "unix", c.path)
+	if err != nil {
+		return nil, &dialError{path: c.path, err: err}
 	}
-	if err := json.Unmarshal(got.body, out); err != nil {
-		return strange(err, got.body)
-	}
-	return nil
+	return conn, nil
 }

@@ -1,7 +1,6 @@
 package attachclient
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -318,6 +317,8 @@ func TestNoAgent(t *testing.T) {
 		"without detail":    {listen(t, answer("403 Forbidden", `{"code":"permission_denied","message":"no"}`)), api.CodeDenied, "no"},
 		"broken detail":     {listen(t, answer("404 Not Found", `{"code":"not_found","message":"no","details":[{"type":"stellar.v1.ErrorDetail","value":"%"},{"type":"stellar.v1.ErrorDetail","value":"Cv8"}]}`)), api.CodeNotFound, "no"},
 		"endless":           {listen(t, answer("200 OK", strings.Repeat(" ", maxResponse+2))), api.CodeInternal, "longer"},
+		"endless header":    {listen(t, answer("200 OK\r\nX: "+strings.Repeat("x", 2*maxHeader), "{}")), api.CodeUnreachable, "connection to the agent lost"},
+		"a long line":       {listen(t, answer(strings.Repeat("x", 1000), "")), api.CodeUnreachable, "connection to the agent lost"},
 		"moved":             {listen(t, answer("302 Found\r\nLocation: http://stellar/elsewhere", "")), api.CodeInternal, "302"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -368,24 +369,5 @@ func TestStringFieldsSkipOthers(t *testing.T) {
 	got := stringFields([]byte("\x08\x01\x11........\x1d....\x12\x01d\x0a\x03abc"))
 	if got[1] != "abc" || got[2] != "d" || len(got) != 2 {
 		t.Errorf("read %v", got)
-	}
-}
-
-// FuzzParseAnswer: whatever comes is an answer within its bounds, or an error.
-func FuzzParseAnswer(f *testing.F) {
-	for _, s := range []string{"HTTP/1.0 200 OK\r\n\r\n{}", "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}", "HTTP/1.0 200 OK\r\nContent-Length: 9\r\n\r\n{}", "HTTP/1.0\r\n\r\n", "\r\n\r\n", "SSH-2.0"} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		got, err := parseAnswer(data)
-		if err == nil && (!bytes.HasSuffix(data, append([]byte("\r\n\r\n"), got.body...)) || strings.Contains(got.status, "\r\n")) {
-			t.Errorf("%q is %+v", data, got)
-		}
-	})
-}
-
-func TestChunksAreRefused(t *testing.T) {
-	if got, err := parseAnswer([]byte("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n")); err == nil {
-		t.Errorf("%+v", got)
 	}
 }

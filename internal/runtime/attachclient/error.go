@@ -40,8 +40,8 @@ func (c *Client) fail(ctx context.Context, err error) error {
 	}
 	d, ok := errors.AsType[*dialError](err)
 	switch {
-	case !ok:
-		return api.Errorf(api.CodeUnreachable, "connection to the agent lost: %w", err).WithHint(hintRunning())
+	case !ok: // The error may quote a whole line that another program has sent.
+		return api.Errorf(api.CodeUnreachable, "connection to the agent lost: %.200s", err.Error()).WithHint(hintRunning())
 	case errors.Is(d.err, fs.ErrNotExist):
 		return api.Errorf(api.CodeUnreachable, "no agent at %s: the socket does not exist", d.path).WithHint(hintRunning())
 	case errors.Is(d.err, syscall.ECONNREFUSED):
@@ -74,10 +74,10 @@ var codes = map[string]api.Code{
 }
 
 // refusal reads an answer that is an error.
-func refusal(got answer) error {
+func refusal(status string, body []byte) error {
 	var e connectError
-	if err := json.Unmarshal(got.body, &e); err != nil || e.Code == "" {
-		return strange(fmt.Errorf("status %s", got.status), got.body)
+	if err := json.Unmarshal(body, &e); err != nil || e.Code == "" {
+		return strange(fmt.Errorf("status %s", status), body)
 	}
 	for _, d := range e.Details {
 		if d.Type != "stellar.v1.ErrorDetail" {
