@@ -57,8 +57,6 @@ func TestNamesWithoutLeader(t *testing.T) {
 
 	b.eventually("the zone is saved", func() error {
 		zone, err := os.ReadFile(filepath.Join(b.dir, "zone.json"))
-		journal, _ := os.ReadFile(filepath.Join(b.dir, "zone.json.journal")) // there is none after a snapshot
-		zone = append(zone, journal...)
 		if err == nil && !strings.Contains(string(zone), `"main"`) {
 			err = fmt.Errorf("zone: %s", zone)
 		}

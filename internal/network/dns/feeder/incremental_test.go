@@ -22,7 +22,7 @@ import (
 )
 
 // TestIncrementalEqualsRebuild: after each of many random changes, the server has the zone that a
-// new agent would send whole, and its files have that zone too.
+// new agent would send whole, and its file has that zone too.
 func TestIncrementalEqualsRebuild(t *testing.T) {
 	t.Parallel()
 	const seeds, steps = 8, 300
@@ -31,7 +31,6 @@ func TestIncrementalEqualsRebuild(t *testing.T) {
 			t.Parallel()
 			c := &churn{agentBed: newAgentBed(t), Rand: rand.New(rand.NewPCG(seed, 0))}
 			c.sync()
-			appended := 0
 			for step := range steps {
 				for range 1 + c.IntN(3) {
 					c.change()
@@ -41,17 +40,15 @@ func TestIncrementalEqualsRebuild(t *testing.T) {
 				if c.IntN(4) > 0 {
 					continue
 				}
-				if c.server.AppendChanges() {
-					appended++
-				} else if err := c.server.Save(); err != nil {
+				if err := c.server.Save(); err != nil {
 					t.Fatal(err)
 				}
 				if got, want := server.New(server.Config{StateFile: stateFileOf(c.socket)}).Zone().All(), c.server.Zone().All(); !reflect.DeepEqual(got, want) {
 					t.Fatalf("step %d: the saved zone (-want +got):\n%s", step, cmp.Diff(want, got, zoneOptions))
 				}
 			}
-			if c.wholes > steps/5 || appended == 0 {
-				t.Errorf("hardly incremental: the whole zone was sent %d times, and the journal has had %d entries", c.wholes, appended)
+			if c.wholes > steps/5 {
+				t.Errorf("hardly incremental: the whole zone was sent %d times", c.wholes)
 			}
 		})
 	}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"fmt"
 	"net/netip"
 	"strings"
 
@@ -34,13 +33,3 @@ const (
 )
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
-
-// someZone returns a zone with the host "db" and nine replicas of "web". The replicas are padding: the journal tests
-// need a saved zone that is larger than a few journal entries.
-func someZone() *zone.Zone {
-	hosts := []zone.Host{leaseHost("172.16.0.2", "db", ipam.Service{}, ipam.LeaseNames{})}
-	for i := range 9 {
-		hosts = append(hosts, leaseHost(fmt.Sprint("172.16.0.", 3+i), fmt.Sprint("web-", i), ipam.Service{Name: "web", Ready: true}, ipam.LeaseNames{}))
-	}
-	return zoneOfHosts(hosts...)
-}

@@ -1,118 +1,74 @@
 package server
 
 import (
-	"bytes"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-
-	"stellar.io/stellar/internal/base/atomicfile"
-	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// journaled returns a server with a snapshot, and a journal that adds the records r1, r2 and r3.
-func journaled(t *testing.T) *Server {
-	t.Helper()
-	s := New(Config{StateFile: filepath.Join(t.TempDir(), "zone.json")})
-	u := someZone().All()
-	u.Settings, u.Records = &zone.Settings{Listen: addr("172.16.0.1")}, nil
-	s.Apply(u)
-	if err := s.Save(); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"r1", "r2", "r3"} {
-		if !addRecord(s, name) {
-			t.Fatalf("%s is not in the journal", name)
-		}
-	}
-	return s
-}
+// A state file and the lines of its journal, as a released server writes them. The first line renames web-0 to r1 and
+// removes web-1. The others rename r1 to r2, and r2 to r3.
+const (
+	journaledZone = `{"whole":true,"done":true,"settings":{"listen":"172.16.0.1","clients":null,"node":"","forwarded":null},` +
+		`"networks":[{"name":"default","prefix":"172.16.0.0/16"}],"machines":null,"records":[],"ipv6":{},"snapshot":"F35RT6RJOMFQSKP3FHO7QLPJGC","monitor":{},` +
+		`"hosts":[{"addr":"172.16.0.2","network":"default","node":"0000000000000000000000000000000a","name":"web-0","owner":"default/web-0"}
+,{"addr":"172.16.0.3","network":"default","node":"0000000000000000000000000000000a","name":"web-1","owner":"default/web-1"}
+]}`
+	journalLine1 = `{"snapshot":"F35RT6RJOMFQSKP3FHO7QLPJGC","seq":1,"networks":null,"machines":null,` +
+		`"hosts":[{"addr":"172.16.0.2","network":"default","node":"0000000000000000000000000000000a","name":"r1","owner":"default/web-0"}],` +
+		`"gone":["172.16.0.3"],"records":null}` + "\n"
+	journalLine2 = `{"snapshot":"F35RT6RJOMFQSKP3FHO7QLPJGC","seq":2,"networks":null,"machines":null,` +
+		`"hosts":[{"addr":"172.16.0.2","network":"default","node":"0000000000000000000000000000000a","name":"r2","owner":"default/web-0"}],` +
+		`"records":null}` + "\n"
+	journalLine3 = `{"snapshot":"F35RT6RJOMFQSKP3FHO7QLPJGC","seq":3,"networks":null,"machines":null,` +
+		`"hosts":[{"addr":"172.16.0.2","network":"default","node":"0000000000000000000000000000000a","name":"r3","owner":"default/web-0"}],` +
+		`"records":null}` + "\n"
+)
 
-func addRecord(s *Server, name string) (appended bool) {
-	full := name + "." + zone.Domain
-	s.Apply(zone.Update{ChangedRecords: map[string][]zone.Record{full: {{Name: full, Addr: addr("192.0.2.7")}}}})
-	return s.AppendChanges()
-}
-
-// savedRecords returns the names of the records that the server's successor would have.
-func savedRecords(s *Server) string {
+func hostNames(s *Server) string {
 	var names []string
-	for _, r := range New(s.cfg).zone.All().Records {
-		names = append(names, strings.TrimSuffix(r.Name, "."+zone.Domain))
+	for _, h := range s.zone.All().Hosts {
+		names = append(names, h.Name)
 	}
 	return strings.Join(names, " ")
 }
 
-func editFile(t *testing.T, path string, edit func([]byte) []byte) {
-	t.Helper()
-	data, err := os.ReadFile(path)
-	if err == nil {
-		err = atomicfile.Write(path, edit(data), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// TestDamagedJournal: the zone is as it was before the first entry that is missing.
-func TestDamagedJournal(t *testing.T) {
+// TestReleasedJournal checks that a journal applies up to its first missing entry, and that a save replaces the journal
+// without losing a name.
+func TestReleasedJournal(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct {
-		name string
-		edit func(l [][]byte) []byte
-		want string
-	}{
-		{"intact", func(l [][]byte) []byte { return slices.Concat(l...) }, "r1 r2 r3"},
-		{"torn", func(l [][]byte) []byte { return slices.Concat(l[0], l[1], l[2][:40]) }, "r1 r2"},
-		{"zeroed", func(l [][]byte) []byte { return slices.Concat(l[0], make([]byte, len(l[1])), l[2]) }, "r1"},
-		{"lost", func(l [][]byte) []byte { return slices.Concat(l[0], l[2]) }, "r1"},
-		{"reordered", func(l [][]byte) []byte { return slices.Concat(l[1], l[0], l[2]) }, ""},
+	const intact = journalLine1 + journalLine2 + journalLine3
+	for _, tt := range []struct{ name, zone, journal, want string }{
+		{"intact", journaledZone, intact, "r3"},
+		{"torn", journaledZone, journalLine1 + journalLine2 + journalLine3[:40], "r2"},
+		{"zeroed", journaledZone, journalLine1 + strings.Repeat("\x00", len(journalLine2)) + journalLine3, "r1"},
+		{"lost", journaledZone, journalLine1 + journalLine3, "r1"},
+		{"reordered", journaledZone, journalLine2 + journalLine1 + journalLine3, "web-0 web-1"},
+		{"of another state file", releasedZone, intact, "db"},
 	} {
-		s := journaled(t)
-		editFile(t, JournalOf(s.cfg.StateFile), func(data []byte) []byte { return tt.edit(bytes.SplitAfter(data, []byte("\n"))) })
-		if got := savedRecords(s); got != tt.want {
-			t.Errorf("%s: records %q, want %q", tt.name, got, tt.want)
-		}
-	}
-}
-
-// TestJournalOfAnotherSnapshot: an earlier release, or the process before, has replaced the snapshot.
-func TestJournalOfAnotherSnapshot(t *testing.T) {
-	t.Parallel()
-	s := journaled(t)
-	editFile(t, s.cfg.StateFile, func([]byte) []byte { return []byte(releasedZone) })
-	if got := savedRecords(s); got != "away" {
-		t.Errorf("records: %q", got)
-	}
-	if addRecord(s, "r4") {
-		t.Error("a change went to a journal that nobody reads")
-	}
-}
-
-// TestJournalEnds: what the journal cannot hold leads to a snapshot that has all.
-func TestJournalEnds(t *testing.T) {
-	t.Parallel()
-	for name, cause := range map[string]func(*Server) error{
-		"removed": func(s *Server) error { return os.Remove(JournalOf(s.cfg.StateFile)) },
-		"full": func(s *Server) error {
-			for i := 0; i < 100 && addRecord(s, "r1"); i++ {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			cfg := Config{StateFile: filepath.Join(t.TempDir(), "zone.json")}
+			journal := JournalOf(cfg.StateFile)
+			if err := errors.Join(os.WriteFile(cfg.StateFile, []byte(tt.zone), 0o600), os.WriteFile(journal, []byte(tt.journal), 0o600)); err != nil {
+				t.Fatal(err)
 			}
-			return nil
-		},
-		"other settings": func(s *Server) error { s.set(&zone.Settings{Listen: addr("172.16.4.1")}); return nil },
-		"a dead machine": func(s *Server) error { s.zone.SetPeers(nil); return nil },
-	} {
-		s := journaled(t)
-		if err := cause(s); err != nil || addRecord(s, "r4") || addRecord(s, "r5") {
-			t.Errorf("%s: the journal goes on: %v", name, err)
-		}
-		if err := s.Save(); err != nil || !addRecord(s, "r6") {
-			t.Errorf("%s: no new journal: %v", name, err)
-		}
-		if got := savedRecords(s); got != "r1 r2 r3 r4 r5 r6" {
-			t.Errorf("%s: records %q", name, got)
-		}
+			s := New(cfg)
+			if got := hostNames(s); got != tt.want {
+				t.Errorf("names %q, want %q", got, tt.want)
+			}
+			if err := s.Save(); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := os.Stat(journal); !errors.Is(err, fs.ErrNotExist) {
+				t.Errorf("the journal is left after a save: %v", err)
+			}
+			if got := hostNames(New(cfg)); got != tt.want {
+				t.Errorf("names after a save %q, want %q", got, tt.want)
+			}
+		})
 	}
 }

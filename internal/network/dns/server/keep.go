@@ -1,14 +1,11 @@
 package server
 
 import (
-	"bufio"
 	"context"
-	"crypto/rand"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
-	"io"
 	"io/fs"
-	"iter"
 	"os"
 	"path/filepath"
 	"time"
@@ -27,7 +24,7 @@ const keepPause = 2 * time.Second
 // stateFile is the content of Config.StateFile.
 type stateFile struct {
 	zone.Update
-	// Snapshot is a random ID that ties journal entries to this file. Earlier releases do not write it.
+	// Snapshot ties a journal to this file; see JournalOf. It is only read.
 	Snapshot string        `json:"snapshot,omitempty"`
 	Monitor  monitor.Saved `json:"monitor"`
 	// Silent is where earlier releases saved the list of dead machines. It is still read, but the list is now saved
@@ -39,13 +36,11 @@ type stateFile struct {
 // keep saves the zone whenever it changes, until ctx ends.
 func (s *Server) keep(ctx context.Context) {
 	for chans.Wait(ctx, s.dirty) {
-		if !s.AppendChanges() {
-			if err := s.Save(); err != nil {
-				s.log.Warn("cannot save DNS names: after a restart the server must wait for the agent", "err", err)
-			}
-			if s.cfg.Kept != nil {
-				s.cfg.Kept()
-			}
+		if err := s.Save(); err != nil {
+			s.log.Warn("cannot save DNS names: after a restart the server must wait for the agent", "err", err)
+		}
+		if s.cfg.Kept != nil {
+			s.cfg.Kept()
 		}
 		select {
 		case <-ctx.Done():
@@ -56,29 +51,16 @@ func (s *Server) keep(ctx context.Context) {
 	}
 }
 
-// AppendChanges writes the zone's changes to the journal. It returns false if the caller must call Save instead.
-func (s *Server) AppendChanges() bool {
-	s.saveMu.Lock()
-	defer s.saveMu.Unlock()
-	u, ok := s.zone.TakeUnsaved()
-	if ok = ok && s.journal.settings == s.settings.Load() && s.journal.append(u) == nil; !ok { // Save will report any disk error.
-		s.journal = journal{}
-	}
-	return ok
-}
-
-// Save writes the whole zone and starts an empty journal. It does nothing until the server has received its settings. Save
-// creates the state file's directory, but relies on the agent to create that directory's parent.
+// Save writes the whole zone. It does nothing until the server has received its settings. Save creates the state file's
+// directory, but relies on the agent to create that directory's parent.
 func (s *Server) Save() error {
 	if s.cfg.StateFile == "" || !s.settings.Load().Listen.IsValid() {
 		return nil
 	}
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
-	s.journal = journal{}
-	snapshot := s.zone.SnapshotToSave()
-	head := stateFile{Update: snapshot.WithoutHosts(), Snapshot: rand.Text(), Monitor: s.monitor.Save()}
-	head.Settings = s.settings.Load()
+	state := stateFile{Update: s.zone.All(), Monitor: s.monitor.Save()}
+	state.Settings = s.settings.Load()
 	if err := os.Mkdir(filepath.Dir(s.cfg.StateFile), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -87,11 +69,8 @@ func (s *Server) Save() error {
 		return err
 	}
 	defer f.Discard()
-	if err := encodeState(f, head, snapshot.Hosts()); err != nil {
-		return err
-	}
-	written, err := f.Stat()
-	if err != nil {
+	// Unlike json.Marshal, MarshalWrite does not hold the whole text in memory.
+	if err := jsonv2.MarshalWrite(f, state, json.DefaultOptionsV1()); err != nil {
 		return err
 	}
 	if err := f.Commit(); err != nil {
@@ -100,34 +79,10 @@ func (s *Server) Save() error {
 	if err := os.Remove(JournalOf(s.cfg.StateFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	s.journal = journal{stateFile: s.cfg.StateFile, id: head.Snapshot, snapshot: written, settings: head.Settings}
 	return nil
 }
 
-// encodeState writes head and hosts as a single JSON object. head.Hosts must be empty. The hosts are encoded one at a time
-// to save memory.
-func encodeState(to io.Writer, head stateFile, hosts iter.Seq[zone.Host]) error {
-	data, err := json.Marshal(head)
-	if err != nil {
-		return err
-	}
-	w := bufio.NewWriter(to) // Flush returns the errors of all writes
-	_, _ = w.Write(data[:len(data)-len("}")])
-	_, _ = w.WriteString(`,"hosts":[`)
-	out, separator := json.NewEncoder(w), ""
-	var h zone.Host // Reuse one variable, because it escapes to the heap.
-	for h = range hosts {
-		_, _ = w.WriteString(separator)
-		if err := out.Encode(&h); err != nil {
-			return err
-		}
-		separator = ","
-	}
-	_, _ = w.WriteString("]}")
-	return w.Flush()
-}
-
-// load restores the zone from the snapshot and its journal, and returns the peer monitor's saved state. If the snapshot is
+// load restores the zone from the state file and any journal, and returns the peer monitor's saved state. If the state file is
 // damaged, load returns an error and leaves the zone empty.
 func (s *Server) load() (none monitor.Saved, _ error) {
 	if s.cfg.StateFile == "" {

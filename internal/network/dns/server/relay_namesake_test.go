@@ -323,13 +323,10 @@ func TestReservationsAreSaved(t *testing.T) {
 	t.Parallel()
 	cfg, db, web := Config{StateFile: filepath.Join(t.TempDir(), "zone.json")}, testContainer{name: "db"}, composed("shop", "web")
 	b := newTwoHosts(cfg, project.Splits{"shop": {nodeB}}, testContainer{name: "client"}, web.down(), web.there(), db.there())
-	if err := b.Save(); err != nil {
-		t.Fatal(err)
-	}
 	b.add(9, db.down().in("apps"))
 	b.Apply(zone.Update{Local: new(b.local)})
-	if !b.AppendChanges() {
-		t.Fatal("the change is not in the journal")
+	if err := b.Save(); err != nil {
+		t.Fatal(err)
 	}
 	check := func(when string) {
 		t.Helper()

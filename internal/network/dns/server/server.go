@@ -68,8 +68,7 @@ type Server struct {
 	feedMu sync.Mutex // guards feed, and is held while its update is applied
 	feed   *Feed      // the latest; nil when that has ended
 
-	saveMu  sync.Mutex // serialises saves, and guards journal
-	journal journal
+	saveMu sync.Mutex // serialises saves
 }
 
 // New returns a server with the zone that was kept last.

@@ -44,7 +44,6 @@ func (z *Zone) SetPeers(peers monitor.Snapshot) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.silent, z.unreachable = silent, unreachable
-	z.unsaved = nil // Force a full save, because the journal does not store the monitor's state.
 }
 
 // resetAsked rebuilds z.asked for the current machines, and keeps their existing flags. The caller has locked z.

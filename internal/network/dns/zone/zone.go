@@ -46,7 +46,6 @@ type Zone struct {
 
 	plain     map[netip.Addr]bool // see Update.Plain; only true entries
 	newcomers newcomers
-	unsaved   *unsaved // nil: the next save needs a snapshot
 }
 
 // NewZone returns a zone that knows nothing.
@@ -101,7 +100,6 @@ type Update struct {
 func (z *Zone) Apply(u Update) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	z.noteUnsaved(u)
 	if u.Networks != nil {
 		z.setNetworks(u.Networks)
 	}
@@ -176,7 +174,6 @@ func (z *Zone) Replace(other *Zone) {
 	z.locate()
 	z.resetAsked()
 	z.hostsChanged()
-	z.unsaved = nil
 }
 
 func (z *Zone) setNetworks(all []Network) {
