@@ -10,8 +10,10 @@ import (
 // while the state goes on, by one at a time.
 type Snapshot struct{ tables tables }
 
-// Snapshot returns the present state in O(1).
+// Snapshot returns the present state in O(1). Like any read, it may run beside other reads.
 func (s *State) Snapshot() *Snapshot {
+	s.snapshotting.Lock()
+	defer s.snapshotting.Unlock()
 	return &Snapshot{tables{
 		index:        s.index,
 		cluster:      s.cluster,
