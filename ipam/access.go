@@ -39,18 +39,24 @@ func JoinNamespaces(names []string) string {
 	return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), " ")
 }
 
-func validNamespaces(s string) bool {
+// checkNamespaces returns ErrInvalid unless s is a list as JoinNamespaces writes it, with at least one name.
+func checkNamespaces(s string) error {
 	names := strings.Fields(s)
-	return len(names) > 0 && len(s) <= maxNamespaces && s == JoinNamespaces(names) &&
-		!slices.ContainsFunc(names, func(n string) bool { return !plainText(n, maxNamespace) })
+	for _, name := range names {
+		if err := checkWord("containerd namespace", name, maxNamespace); err != nil {
+			return asInvalid(err)
+		}
+	}
+	switch {
+	case len(names) == 0:
+		return fmt.Errorf("%w: no containerd namespace is given", ErrInvalid)
+	case s != JoinNamespaces(names):
+		return fmt.Errorf("%w: containerd namespaces %.64q: a name has a space, or the list is not sorted", ErrInvalid, s)
+	}
+	return checkSize("list of namespaces", s, maxNamespaces)
 }
 
-func checkNamespaces(s string) error {
-	if !validNamespaces(s) {
-		return fmt.Errorf("%w: containerd namespaces %q", ErrInvalid, s)
-	}
-	return nil
-}
+func validNamespaces(s string) bool { return checkNamespaces(s) == nil }
 
 // Grant lets the containers of one network open connections to those of another, which
 // answer. Port 0 stands for all ports, and Protocol 0, then without a port, for all protocols.
@@ -67,9 +73,12 @@ const (
 )
 
 func (g Grant) validate() error {
+	for _, name := range []string{g.From, g.To} {
+		if !validNetworkName(name) {
+			return malformedNetworkName(name)
+		}
+	}
 	switch {
-	case !validNetworkName(g.From) || !validNetworkName(g.To):
-		return errors.New("a grant needs two valid network names")
 	case g.From == g.To:
 		return errors.New("traffic within a network is always allowed")
 	case g.Port != 0 && g.Protocol != ProtocolTCP && g.Protocol != ProtocolUDP:

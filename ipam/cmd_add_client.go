@@ -1,7 +1,6 @@
 package ipam
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 )
@@ -27,8 +26,11 @@ func (c AddClient) apply(t *tx) Result {
 }
 
 func (c AddClient) validate() error {
-	if !ValidClientName(c.Name) || c.Key == ([32]byte{}) {
-		return errors.New("a client needs a valid name and a key")
+	if err := checkName("client name", c.Name); err != nil {
+		return err
+	}
+	if c.Key == ([32]byte{}) {
+		return fmt.Errorf("client %s has no key", c.Name)
 	}
 	return nil
 }

@@ -20,8 +20,8 @@ type BindLease struct {
 
 // Validate returns ErrInvalid for an owner or a host name that is always refused.
 func (c BindLease) Validate() error {
-	if !plainText(c.Hostname, maxHostname) {
-		return fmt.Errorf("%w: malformed host name", ErrInvalid)
+	if err := checkOptionalWord("host name", c.Hostname, maxHostname); err != nil {
+		return asInvalid(err)
 	}
 	return c.Owner.validate()
 }

@@ -20,7 +20,7 @@ func (c InitCluster) apply(t *tx) Result {
 		return Result{Err: fmt.Errorf("%w: cluster id %q", ErrInvalid, c.ClusterID)}
 	}
 	if !validNetworkName(c.Network) {
-		return Result{Err: fmt.Errorf("%w: network name %q", ErrInvalid, c.Network)}
+		return Result{Err: asInvalid(malformedNetworkName(c.Network))}
 	}
 	if err := ValidatePlan(c.Prefix, c.SubnetBits); err != nil {
 		return Result{Err: err}

@@ -1,6 +1,9 @@
 package ipam
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // RegisterNode makes a node a member. For a member it brings address, version,
 // mode and, if it is given, the role up to date; its name and its machine never
@@ -73,18 +76,15 @@ func (c RegisterNode) validate() error {
 	switch {
 	case !c.Node.Valid():
 		return fmt.Errorf("%w: node id %q", ErrInvalid, c.Node)
-	case !validNodeName(c.Name):
-		return fmt.Errorf("%w: node name %q", ErrInvalid, c.Name)
-	case !plainText(c.MachineID, maxText):
-		return fmt.Errorf("%w: malformed machine id", ErrInvalid)
-	case !plainText(c.Address, maxText):
-		return fmt.Errorf("%w: malformed node address", ErrInvalid)
-	case !plainLine(string(c.Version), maxText):
-		return fmt.Errorf("%w: malformed version", ErrInvalid)
 	case !c.Mode.known():
 		return fmt.Errorf("%w: mode is missing", ErrInvalid)
 	case c.Role != 0 && c.Role != RoleRouter && !c.Role.known():
-		return fmt.Errorf("%w: role", ErrInvalid)
+		return fmt.Errorf("%w: unknown role %d", ErrInvalid, c.Role)
 	}
-	return nil
+	return asInvalid(cmp.Or(
+		checkName("node name", c.Name),
+		checkOptionalWord("machine id", c.MachineID, maxText),
+		checkOptionalWord("node address", c.Address, maxText),
+		checkLine("version", string(c.Version), maxText),
+	))
 }

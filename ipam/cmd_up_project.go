@@ -50,8 +50,11 @@ type projectStep struct {
 }
 
 func (c UpProject) validate() error {
-	if !plainText(c.Namespace, maxNamespace) || !validNamespaces(c.Namespace) || c.Namespace == AllNamespaces {
-		return fmt.Errorf("%w: containerd namespace %q", ErrInvalid, c.Namespace)
+	if err := checkWord("containerd namespace", c.Namespace, maxNamespace); err != nil {
+		return asInvalid(err)
+	}
+	if c.Namespace == AllNamespaces {
+		return fmt.Errorf("%w: a project needs one containerd namespace, not %q", ErrInvalid, c.Namespace)
 	}
 	if len(c.HostRanges) > MaxHostRanges {
 		return fmt.Errorf("%w: too many host ranges: %d (maximum %d)", ErrInvalid, len(c.HostRanges), MaxHostRanges)

@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -16,10 +17,10 @@ type UpdateNode struct {
 }
 
 func (c UpdateNode) validate() error {
-	if !plainText(c.Address, maxText) || !plainLine(string(c.Version), maxText) {
-		return fmt.Errorf("%w: malformed node address or version", ErrInvalid)
-	}
-	return nil
+	return asInvalid(cmp.Or(
+		checkOptionalWord("node address", c.Address, maxText),
+		checkLine("version", string(c.Version), maxText),
+	))
 }
 
 func (c UpdateNode) apply(t *tx) Result {

@@ -40,10 +40,10 @@ func (e Exit) validate() error {
 
 // checkExitNode validates the exit node in a command. The empty name is valid.
 func checkExitNode(node string) error {
-	if node != "" && !validNodeName(node) {
-		return fmt.Errorf("%w: node name %.64q", ErrInvalid, node)
+	if node == "" {
+		return nil
 	}
-	return nil
+	return asInvalid(checkName("node name", node))
 }
 
 // Exit returns the name of the network's exit node, or "" if the network has none. The node need not be a member.

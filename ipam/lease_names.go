@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -39,17 +40,15 @@ func SplitNames(list string) []string {
 }
 
 func (n LeaseNames) validate() error {
-	if !plainText(n.Primary, maxHostname) || !plainText(n.Secondary, MaxNameList) || !plainText(n.Aliases, MaxNameList) ||
-		!plainText(n.Project, maxHostname) || !plainText(n.CNINetwork, maxHostname) {
-		return errors.New("names of a lease")
-	}
-	if !plainText(n.Hostname, maxHostname) {
-		return errors.New("host name of a lease")
-	}
-	if !plainText(n.Ports, MaxNameList) {
-		return errors.New("named ports of a lease")
-	}
-	return nil
+	return cmp.Or(
+		checkOptionalWord("container name", n.Primary, maxHostname),
+		checkOptionalWord("list of secondary names", n.Secondary, MaxNameList),
+		checkOptionalWord("list of aliases", n.Aliases, MaxNameList),
+		checkOptionalWord("project name", n.Project, maxHostname),
+		checkOptionalWord("CNI network name", n.CNINetwork, maxHostname),
+		checkOptionalWord("host name", n.Hostname, maxHostname),
+		checkOptionalWord("list of named ports", n.Ports, MaxNameList),
+	)
 }
 
 // SetLeaseNames replaces the names of a lease; the zero LeaseNames removes them. It is refused

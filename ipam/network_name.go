@@ -29,9 +29,14 @@ func validNetworkName(s string) bool {
 
 func checkNetworkName(name string) error {
 	if !validNetworkName(name) {
-		return fmt.Errorf("%w: network name %q: use at most %d lower-case letters, digits and dashes, starting with a letter", ErrInvalid, name, maxNetworkName)
+		return asInvalid(malformedNetworkName(name))
 	}
 	return nil
+}
+
+// malformedNetworkName returns the refusal of a name that is not a validNetworkName.
+func malformedNetworkName(name string) error {
+	return fmt.Errorf("network name %q: use at most %d lower-case letters, digits and dashes, starting with a letter", name, maxNetworkName)
 }
 
 // ReservedNetworkName returns the reason why a name is reserved, or "" if a new network may use it. The comparison

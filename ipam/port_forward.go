@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -72,9 +73,10 @@ func validRange(first, count uint16) bool {
 }
 
 func (l ListenPort) validate() error {
+	if err := checkName("node name", l.Node); err != nil {
+		return err
+	}
 	switch a := l.Address; {
-	case !validNodeName(l.Node):
-		return fmt.Errorf("node name %.64q", l.Node)
 	case l.Protocol != ProtocolTCP && l.Protocol != ProtocolUDP || !validRange(l.Port, l.Count):
 		return fmt.Errorf("%d ports from %d of protocol %d", l.Count, l.Port, l.Protocol)
 	case !a.IsValid(): // The address is optional.
@@ -85,12 +87,14 @@ func (l ListenPort) validate() error {
 }
 
 func (f PortForward) validate() error {
-	validNetwork := f.Network != "" && plainText(f.Network, maxHostname)
-	validTarget := f.Target != "" && plainText(f.Target, maxHostname)
-	if !validNetwork || !validTarget || !validRange(f.TargetPort, f.Count) {
-		return fmt.Errorf("target %.64q, port %d, in network %.64q", f.Target, f.TargetPort, f.Network)
+	if !validRange(f.TargetPort, f.Count) {
+		return fmt.Errorf("%d target ports from %d are not a range within 1 to 65535", f.Count, f.TargetPort)
 	}
-	return f.ListenPort.validate()
+	return cmp.Or(
+		checkWord("network name", f.Network, maxHostname),
+		checkWord("target", f.Target, maxHostname),
+		f.ListenPort.validate(),
+	)
 }
 
 // The formats of a setting's key and value.

@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -85,9 +86,14 @@ func (t PortTarget) checkSizes() error {
 
 func (t PortTarget) validate() error {
 	isNamed := t.Name != "" || t.Project != "" && t.Service != ""
-	isPlain := plainText(t.Project, maxHostname) && plainText(t.Service, maxHostname) && plainText(t.Name, maxHostname)
-	if !validNodeName(t.Node) || !isNamed || !isPlain || !plainText(t.Namespace, maxHostname) {
-		return fmt.Errorf("target of a pin on node %.64q", t.Node)
+	if !isNamed {
+		return fmt.Errorf("the target of a pin on node %.64q needs a name, or a project and a service", t.Node)
 	}
-	return nil
+	return cmp.Or(
+		checkName("node name", t.Node),
+		checkOptionalWord("project name", t.Project, maxHostname),
+		checkOptionalWord("service name", t.Service, maxHostname),
+		checkOptionalWord("container name", t.Name, maxHostname),
+		checkOptionalWord("containerd namespace", t.Namespace, maxHostname),
+	)
 }

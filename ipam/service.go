@@ -1,7 +1,6 @@
 package ipam
 
 import (
-	"errors"
 	"fmt"
 	"iter"
 	"net/netip"
@@ -16,10 +15,7 @@ type Service struct {
 }
 
 func (s Service) validate() error {
-	if s.Name == "" || !plainText(s.Name, maxHostname) {
-		return errors.New("name of a service")
-	}
-	return nil
+	return checkWord("service name", s.Name, maxHostname)
 }
 
 // SetService replaces what an owner offers; the zero Service takes it back. It is refused

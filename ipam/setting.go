@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"strings"
@@ -92,10 +93,7 @@ func (s *State) Names() iter.Seq2[string, string] {
 }
 
 func checkRecord(name, value string) error {
-	if name == "" || !plainText(name, maxHostname) || !plainLine(value, maxNameValue) {
-		return fmt.Errorf("name %q", name)
-	}
-	return nil
+	return cmp.Or(checkWord("record name", name, maxHostname), checkLine("record value", value, maxNameValue))
 }
 
 func (t *tables) checkRecordSetting(key, value string) error {

@@ -1,6 +1,9 @@
 package ipam
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Limits of the texts that enter the state, in bytes.
 const (
@@ -15,15 +18,44 @@ const (
 
 // validate tells whether o may hold an address.
 func (o Owner) validate() error {
-	switch {
-	case o.Kind < OwnerContainer || o.Kind > OwnerClient:
+	if o.Kind < OwnerContainer || o.Kind > OwnerClient {
 		return fmt.Errorf("%w: owner has no kind", ErrInvalid)
-	case o.ID == "" || !plainText(o.ID, maxOwnerID):
-		return fmt.Errorf("%w: malformed owner id", ErrInvalid)
-	case !plainText(o.Namespace, maxNamespace):
-		return fmt.Errorf("%w: malformed owner namespace", ErrInvalid)
-	case o.Interface == "" || !plainText(o.Interface, maxInterface):
-		return fmt.Errorf("%w: malformed owner interface name", ErrInvalid)
+	}
+	return asInvalid(cmp.Or(
+		checkWord("container id", o.ID, maxOwnerID),
+		checkOptionalWord("containerd namespace", o.Namespace, maxNamespace),
+		checkWord("interface name", o.Interface, maxInterface),
+	))
+}
+
+// checkWord returns an error unless s is a plainText that is not empty. what is the name of the field, for the message.
+func checkWord(what, s string, limit int) error {
+	if s == "" {
+		return fmt.Errorf("%s is empty", what)
+	}
+	return checkOptionalWord(what, s, limit)
+}
+
+// checkOptionalWord is like checkWord, but accepts the empty string.
+func checkOptionalWord(what, s string, limit int) error {
+	if !plainText(s, limit) {
+		return fmt.Errorf("%s %.64q: use only visible ASCII characters, without spaces, and at most %d", what, s, limit)
+	}
+	return nil
+}
+
+// checkLine returns an error unless s is a plainLine.
+func checkLine(what, s string, limit int) error {
+	if !plainLine(s, limit) {
+		return fmt.Errorf("%s %.64q: use only printable ASCII characters, and at most %d", what, s, limit)
+	}
+	return nil
+}
+
+// checkName returns an error unless s is a validNodeName.
+func checkName(what, s string) error {
+	if !validNodeName(s) {
+		return fmt.Errorf("%s %.64q: use letters, digits, '.', '-' and '_' of ASCII, at most %d, and start with a letter or digit", what, s, maxName)
 	}
 	return nil
 }

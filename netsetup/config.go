@@ -250,7 +250,7 @@ func (s Spec) complete(mtu int) (Spec, error) {
 	case s.NS == nil || s.NS.file == nil:
 		return s, fmt.Errorf("%w: no open namespace", ErrInvalid)
 	case !validIfname(s.Ifname) || s.Ifname == "lo":
-		return s, fmt.Errorf("%w: interface name %q", ErrInvalid, s.Ifname)
+		return s, fmt.Errorf("%w: interface name %q: use 1 to 15 visible ASCII characters other than '/', ':' and '%%'; lo, . and .. are reserved", ErrInvalid, s.Ifname)
 	case s.Ifname != s.Owner.Interface:
 		return s, fmt.Errorf("%w: interface %q of owner %s", ErrInvalid, s.Ifname, s.Owner)
 	case s.OwnTable && s.DefaultRoute:
