@@ -167,8 +167,10 @@ func (t *tables) checkReservations() error {
 			return fmt.Errorf("reservation in network %q", k.Network)
 		case k.Prefix != k.Prefix.Masked() || !n.covers(k.Prefix):
 			return fmt.Errorf("reservation of %s in network %s", k.Prefix, k.Network)
-		case r.Kind < ReservedNetwork || r.Kind > ReservedOperator || !plainLine(r.Reason, maxText) || r.Since > t.index:
+		case r.Kind < ReservedNetwork || r.Kind > ReservedOperator || CheckReason(r.Reason) != nil || r.Since > t.index:
 			return fmt.Errorf("reservation of %s is malformed", k.Prefix)
+		case !plainLine(r.Reason, maxText) && t.cluster.Level < unicodeReasonLevel:
+			return fmt.Errorf("reservation of %s has a reason that is not ASCII at level %d", k.Prefix, t.cluster.Level)
 		case r.Kind == ReservedOperator:
 			continue
 		}

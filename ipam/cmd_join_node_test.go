@@ -103,7 +103,7 @@ func TestJoinNodeReplaces(t *testing.T) {
 	t.Parallel()
 	s := cluster(t, 2)
 	old := bind(t, s, 1, "172.16.0.2", "a")
-	ok(t, s, ReserveAddress{DefaultNetwork, mustPrefix("172.16.0.40/32"), "printer", nodeID(1), old.Epoch}, tokenCmd(3))
+	ok(t, s, ReserveAddress{DefaultNetwork, mustPrefix("172.16.0.40/32"), "printer", nodeID(1), old.Epoch, false}, tokenCmd(3))
 	c := joinCmd(3)
 	c.Name, c.Mode = registerCmd(1).Name, ModeRouted
 	refused(t, s, ErrNodeExists, c)

@@ -18,13 +18,23 @@ type ReserveAddress struct {
 	Reason  string
 	Node    NodeID
 	Epoch   Epoch
+
+	// UnicodeReason admits a Reason that is not ASCII; WithReason sets it. The text alone cannot decide, because old logs
+	// hold such commands that were refused, and a replay must refuse them again.
+	UnicodeReason bool
+}
+
+// WithReason returns c with a reason. Only a reason that is not ASCII needs unicodeReasonLevel.
+func (c ReserveAddress) WithReason(reason string) ReserveAddress {
+	c.Reason, c.UnicodeReason = reason, !plainLine(reason, maxText)
+	return c
 }
 
 func (c ReserveAddress) validate() error {
-	if !plainLine(c.Reason, maxText) {
-		return fmt.Errorf("%w: reason", ErrInvalid)
+	if err := CheckReason(c.Reason); err != nil || c.UnicodeReason {
+		return err
 	}
-	return nil
+	return asInvalid(checkLine("reason", c.Reason, maxText))
 }
 
 func (c ReserveAddress) apply(t *tx) Result {

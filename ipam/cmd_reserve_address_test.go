@@ -1,6 +1,11 @@
 package ipam
 
-import "testing"
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+)
 
 func TestReserveAddress(t *testing.T) {
 	t.Parallel()
@@ -30,6 +35,55 @@ func TestReserveAddress(t *testing.T) {
 		"operator 172.16.0.0/28", "network 172.16.0.0/32", "gateway 172.16.0.1/32",
 		"operator 172.16.0.9/32", "broadcast 172.16.3.255/32",
 	})
+}
+
+// TestUnicodeReason checks that only a marked command stores a reason beyond ASCII, and that the mark needs its level.
+func TestUnicodeReason(t *testing.T) {
+	t.Parallel()
+	s := cluster(t, 1)
+	block := ReserveAddress{Network: DefaultNetwork, Prefix: mustPrefix("172.17.0.0/16")}
+	level := func() int { c, _ := s.Cluster(); return c.Level }
+
+	fromOldLog := block
+	fromOldLog.Reason = "Büro"
+	refused(t, s, ErrInvalid, fromOldLog)
+	ok(t, s, block.WithReason("office"))
+	equal(t, "level with ASCII", level(), 1)
+
+	for _, reason := range []string{"Büro", "会議室\u3000A", "می\u200cروم", "👩\u200d💻", strings.Repeat("€", maxText/3)} {
+		ok(t, s, block.WithReason(reason))
+		restored, err := Restore(bytes.NewReader(written(t, s)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, _ := restored.ReservedBy(block.Prefix.Addr())
+		equal(t, "reason in the snapshot", r.Reason, reason)
+	}
+	equal(t, "level", level(), unicodeReasonLevel)
+	refused(t, s, ErrInvalid, fromOldLog)
+	refused(t, s, ErrInvalid, block.WithReason("Büro\n"))
+
+	s.cluster.Level = unicodeReasonLevel - 1
+	if s.Check() == nil {
+		t.Error("a state of a lower level may hold the reason")
+	}
+}
+
+func TestCheckReason(t *testing.T) {
+	t.Parallel()
+	for reason, want := range map[string]string{
+		"a\tb":                   "control character U+0009",
+		"\x7f":                   "control character U+007F",
+		"\u009b2J":               "control character U+009B",
+		"a\u2028b":               "control character U+2028",
+		"\u202egnp":              "control character U+202E",
+		"B\xfcro":                `"B\xfcro" is not UTF-8`,
+		strings.Repeat("ü", 128): "too long: 256 bytes (maximum 255)",
+	} {
+		if err := CheckReason(reason); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", reason, err, want)
+		}
+	}
 }
 
 func TestReserveAddressOverLeases(t *testing.T) {

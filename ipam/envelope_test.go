@@ -29,7 +29,7 @@ func everyCommand() []Command {
 		MarkLease{f, addr, o, Attached},
 		ReleaseLease{f, addr, o},
 		FreeLease{f, addr, o},
-		ReserveAddress{DefaultNetwork, addrPrefix(addr), "printer", nodeID(1), Epoch{2, 3}},
+		ReserveAddress{DefaultNetwork, addrPrefix(addr), "printer", nodeID(1), Epoch{2, 3}, false},
 		UnreserveAddress{DefaultNetwork, addrPrefix(addr), nodeID(1), Epoch{2, 3}},
 		Tick{3 * time.Second},
 		tokenCmd(1), RevokeToken{tokenID(1)},

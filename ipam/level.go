@@ -85,6 +85,8 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.SetLeaseNames.hostname":   LeaseHostnameLevel,
 
 	"stellar.ipam.v1.SetFacts.unreached_from": UnreachedLevel,
+
+	"stellar.ipam.v1.ReserveAddress.unicode_reason": unicodeReasonLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"unicode/utf8"
 )
 
 // ReservationKind tells who keeps an address from being handed out.
@@ -42,6 +43,35 @@ type Reservation struct {
 	Kind    ReservationKind
 	Reason  string
 	Since   uint64 // Raft index at which it was made
+}
+
+// unicodeReasonLevel is the level from which a reason may have characters beyond ASCII.
+const unicodeReasonLevel = 10
+
+// CheckReason returns ErrInvalid unless reason is one line of UTF-8 that has at most 255 bytes.
+func CheckReason(reason string) error {
+	if err := checkSize("reason", reason, maxText); err != nil {
+		return err
+	}
+	if !utf8.ValidString(reason) {
+		return fmt.Errorf("%w: reason %.64q is not UTF-8: check the terminal's encoding", ErrInvalid, reason)
+	}
+	for _, r := range reason {
+		if isControl(r) {
+			return fmt.Errorf("%w: reason %.64q has the control character %U", ErrInvalid, reason, r)
+		}
+	}
+	return nil
+}
+
+// isControl reports whether r can move the cursor, break a line or reorder text. It uses no table of package unicode,
+// because those change with Go's releases, and all replicas must agree.
+func isControl(r rune) bool {
+	isC0OrC1 := r < 0x20 || 0x7f <= r && r <= 0x9f
+	isSeparator := r == 0x2028 || r == 0x2029
+	isDirectionMark := r == 0x061c || r == 0x200e || r == 0x200f
+	isDirectionOverride := 0x202a <= r && r <= 0x202e || 0x2066 <= r && r <= 0x2069
+	return isC0OrC1 || isSeparator || isDirectionMark || isDirectionOverride
 }
 
 // reservationKey orders reservations by address, the larger block first.

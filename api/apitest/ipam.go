@@ -94,7 +94,7 @@ func (b *Backend) Reserve(_ context.Context, r api.Reservation) error {
 	if err != nil {
 		return err
 	}
-	return b.apply(ipam.ReserveAddress{Network: ipam.DefaultNetwork, Prefix: r.Prefix, Reason: r.Reason, Node: node, Epoch: epoch})
+	return b.apply(ipam.ReserveAddress{Network: ipam.DefaultNetwork, Prefix: r.Prefix, Node: node, Epoch: epoch}.WithReason(r.Reason))
 }
 
 // Release implements server.Ipam.

@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/ipam"
 )
 
 func (a *app) ipamCommand() *cobra.Command {
@@ -88,11 +89,14 @@ func (a *app) ipamReserveCommand() *cobra.Command {
 		Example: "  stellar ipam reserve 10.64.0.50\n" +
 			"  stellar ipam reserve 10.65.0.0/16 --reason vpn",
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "note to store with the reservation")
+	cmd.Flags().StringVar(&reason, "reason", "", "note to store with the reservation: one line of up to 255 bytes of UTF-8")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		target, err := api.ParseTarget(args[0])
 		if err != nil {
 			return err
+		}
+		if err := ipam.CheckReason(reason); err != nil {
+			return api.Errorf(api.CodeInvalid, "%w", err)
 		}
 		if err := cl.Reserve(ctx, api.Reservation{Prefix: target, Reason: reason}); err != nil {
 			return err

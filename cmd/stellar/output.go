@@ -155,12 +155,12 @@ func printJSONLine(w io.Writer, kind string, v any) error {
 // printable keeps text that others wrote (labels, names) from moving the cursor
 // or breaking a line.
 func printable(s string) string {
-	if strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) < 0 {
+	if strings.IndexFunc(s, func(r rune) bool { return !isText(r) }) < 0 {
 		return s
 	}
 	var b strings.Builder
 	for _, r := range s {
-		if unicode.IsPrint(r) {
+		if isText(r) {
 			b.WriteRune(r)
 			continue
 		}
@@ -169,6 +169,9 @@ func printable(s string) string {
 	}
 	return b.String()
 }
+
+// isText reports whether r is visible, a space, or one of the joiners that Persian, Indic scripts and emoji need.
+func isText(r rune) bool { return unicode.IsGraphic(r) || unicode.Is(unicode.Join_Control, r) }
 
 func orNone(s string) string { return cmp.Or(s, none) }
 

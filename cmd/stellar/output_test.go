@@ -82,6 +82,7 @@ func TestPrintable(t *testing.T) {
 	for in, want := range map[string]string{
 		"plain text":      "plain text",
 		"größer 中":        "größer 中",
+		"室\u3000👩\u200d💻": "室\u3000👩\u200d💻",
 		"a\tb\nc":         `a\tb\nc`,
 		"\x1b[31mred\a":   `\x1b[31mred\a`,
 		"r\u202Etl\u200b": `r\u202etl\u200b`,

@@ -2062,6 +2062,7 @@ type ReserveAddress struct {
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	Node          string                 `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	Epoch         *Epoch                 `protobuf:"bytes,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	UnicodeReason bool                   `protobuf:"varint,6,opt,name=unicode_reason,json=unicodeReason,proto3" json:"unicode_reason,omitempty"` // reason may have characters beyond ASCII
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2129,6 +2130,13 @@ func (x *ReserveAddress) GetEpoch() *Epoch {
 		return x.Epoch
 	}
 	return nil
+}
+
+func (x *ReserveAddress) GetUnicodeReason() bool {
+	if x != nil {
+		return x.UnicodeReason
+	}
+	return false
 }
 
 type UnreserveAddress struct {
@@ -5323,13 +5331,14 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\tFreeLease\x12,\n" +
 	"\x05fence\x18\x01 \x01(\v2\x16.stellar.ipam.v1.FenceR\x05fence\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\fR\x04addr\x12,\n" +
-	"\x05owner\x18\x03 \x01(\v2\x16.stellar.ipam.v1.OwnerR\x05owner\"\xb5\x01\n" +
+	"\x05owner\x18\x03 \x01(\v2\x16.stellar.ipam.v1.OwnerR\x05owner\"\xdc\x01\n" +
 	"\x0eReserveAddress\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12/\n" +
 	"\x06prefix\x18\x02 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12,\n" +
-	"\x05epoch\x18\x05 \x01(\v2\x16.stellar.ipam.v1.EpochR\x05epoch\"\x9f\x01\n" +
+	"\x05epoch\x18\x05 \x01(\v2\x16.stellar.ipam.v1.EpochR\x05epoch\x12%\n" +
+	"\x0eunicode_reason\x18\x06 \x01(\bR\runicodeReason\"\x9f\x01\n" +
 	"\x10UnreserveAddress\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12/\n" +
 	"\x06prefix\x18\x02 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\x12\x12\n" +

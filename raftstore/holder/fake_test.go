@@ -40,11 +40,13 @@ const (
 	late             // unknown outcome, committed when fakeStore.deliver is called
 	slow             // committed after 300 ms
 	verySlow         // committed after 2 s
-	faultKinds       // how many there are
+	faultKinds       // how many of these there are
+
+	oldMember // refused because a member cannot read the entry
 )
 
 func (f fault) String() string {
-	return [...]string{"fine", "no leader", "lost", "reply lost", "late", "slow", "very slow"}[f]
+	return [...]string{"fine", "no leader", "lost", "reply lost", "late", "slow", "very slow", oldMember: "old member"}[f]
 }
 
 // failer is what testing.T and rapid.T have in common.
@@ -152,6 +154,9 @@ func (s *fakeStore) Propose(ctx context.Context, env ipam.Envelope) ([]ipam.Resu
 	case noLeader:
 		s.mu.Unlock()
 		return nil, fmt.Errorf("fake: %w", raftstore.ErrNoLeader)
+	case oldMember:
+		s.mu.Unlock()
+		return nil, fmt.Errorf("fake: %w", raftstore.ErrOldMember)
 	case lost:
 		s.mu.Unlock()
 		return nil, unknownErr

@@ -436,6 +436,30 @@ func TestReservedMeanwhile(t *testing.T) {
 	})
 }
 
+// TestReservationRefusedForOldMember checks that leases do not wait for an upgrade behind an unresolved reservation.
+func TestReservationRefusedForOldMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, newFakeStore(t, 24))
+		n.store.setFault(always(lost))
+		if err := n.Reserve(t.Context(), addr("172.16.0.5"), "Büro"); !errors.Is(err, raftstore.ErrUnknownOutcome) {
+			t.Fatal(err)
+		}
+		n.store.setFault(always(oldMember))
+		time.Sleep(time.Minute)
+		n.mu.Lock()
+		unresolved := len(n.unresolved)
+		n.mu.Unlock()
+		if unresolved != 0 {
+			t.Errorf("%d proposals are unresolved", unresolved)
+		}
+		n.store.setFault(always(none))
+		if err := n.Reserve(t.Context(), addr("172.16.0.5"), "Büro"); err != nil {
+			t.Errorf("after the upgrade: %v", err)
+		}
+		n.restart()
+	})
+}
+
 func TestFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, newFakeStore(t, 24))

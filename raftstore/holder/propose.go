@@ -23,7 +23,7 @@ func (h *Holder) retryUnresolved(ctx context.Context) error {
 		}
 		// "Not proposed" speaks of this attempt; an earlier one may still be committed.
 		results, err := h.attempt(ctx, f.env)
-		if errors.Is(err, ipam.ErrLimit) || errors.Is(err, ipam.ErrInvalid) {
+		if errors.Is(err, ipam.ErrLimit) || errors.Is(err, ipam.ErrInvalid) || errors.Is(err, raftstore.ErrOldMember) {
 			// The leader refuses every attempt, and leases must not wait behind this one.
 			results, err = slices.Repeat([]ipam.Result{{Err: err}}, len(f.env.Commands)), nil
 		}

@@ -46,8 +46,8 @@ func (h *Holder) reserve(ctx context.Context, a netip.Addr, reason string) error
 	if f.env.Request, err = h.seq.next(); err == nil {
 		f.env.Commands = []ipam.Command{ipam.ReserveAddress{
 			Network: h.fence.Subnet.Network, Prefix: netip.PrefixFrom(a, a.BitLen()),
-			Reason: reason, Node: h.fence.Node, Epoch: h.fence.Epoch,
-		}}
+			Node: h.fence.Node, Epoch: h.fence.Epoch,
+		}.WithReason(reason)}
 		err = h.proposeOne(ctx, f.env)
 	}
 	if err == nil {

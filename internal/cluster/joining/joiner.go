@@ -153,7 +153,8 @@ func (j *Joiner) reserveHostRanges(s api.ClusterSpec) ([]ipam.Command, error) {
 		}
 		seen[block] = true
 		j.log.Warn("range is used by this host: its subnets will not be allocated", "range", u.Prefix, "device", u.Device)
-		out = append(out, ipam.ReserveAddress{Network: ipam.DefaultNetwork, Prefix: block, Reason: "used by host " + j.id.Name + " on " + u.Device})
+		reason := "used by host " + j.id.Name + " on " + u.Device // An interface's name need not be ASCII.
+		out = append(out, ipam.ReserveAddress{Network: ipam.DefaultNetwork, Prefix: block}.WithReason(reason))
 	}
 	return out, nil
 }

@@ -199,7 +199,7 @@ func (b *Backend) Reserve(ctx context.Context, r api.Reservation) error {
 	} else if c != nil {
 		return c.Reserve(ctx, r)
 	}
-	return p.Propose(ctx, ipam.ReserveAddress{Network: p.networkOf(r.Prefix), Prefix: r.Prefix, Reason: r.Reason})
+	return p.Propose(ctx, ipam.ReserveAddress{Network: p.networkOf(r.Prefix), Prefix: r.Prefix}.WithReason(r.Reason))
 }
 
 // owns reports whether block is an address of this node's subnet. A part of it
