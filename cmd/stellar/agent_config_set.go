@@ -23,9 +23,6 @@ import (
 	"stellar.io/stellar/internal/diagnose/check"
 )
 
-// maxConfigFile is the size in bytes of the largest configuration file that the agent accepts.
-const maxConfigFile = 1 << 20
-
 func (a *app) configSetCommand() *cobra.Command {
 	var flags agentFlags
 	cmd := &cobra.Command{
@@ -70,7 +67,7 @@ func setConfig(path, key, value string) error {
 		return err
 	}
 	defer dir.Close()
-	old, err := input.File(path, maxConfigFile)
+	old, err := input.File(path, config.MaxFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

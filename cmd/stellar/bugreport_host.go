@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
@@ -109,7 +110,7 @@ func cut(data []byte) []byte {
 func (c *bugreport) configFile() reportFile {
 	path := cmp.Or(c.agentFlags.file, config.DefaultPath)
 	f := reportFile{Name: "host/config.toml"}
-	data, err := os.ReadFile(path)
+	data, err := input.Bytes(path, config.MaxFile)
 	if err == nil {
 		f.data, err = config.Public(data)
 	}

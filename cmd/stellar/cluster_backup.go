@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/cluster/backup"
 	"stellar.io/stellar/internal/cluster/recovery"
 )
@@ -95,6 +96,9 @@ func printBackup(a *app, stdout io.Writer, path string, size int, b *recovery.Ba
 
 // snapshotIn returns a reader for the Raft snapshot in f. The file can be a cluster backup or a bare snapshot.
 func snapshotIn(f *os.File) (io.ReadSeeker, error) {
+	if err := checkBackupSize(f); err != nil {
+		return nil, err
+	}
 	magic := make([]byte, len(backup.Magic))
 	if _, err := f.ReadAt(magic, 0); err != nil || string(magic) != backup.Magic {
 		return f, nil
@@ -104,4 +108,13 @@ func snapshotIn(f *os.File) (io.ReadSeeker, error) {
 		return nil, fmt.Errorf("%s: %w", f.Name(), err)
 	}
 	return bytes.NewReader(b.Snapshot), nil
+}
+
+// checkBackupSize refuses a regular file that is too large for a backup or snapshot. The readers of both formats bound a
+// pipe by the sizes in its header.
+func checkBackupSize(f *os.File) error {
+	if err := input.CheckSize(f, backup.MaxSize); err != nil {
+		return api.Errorf(api.CodeInvalid, "%w", err)
+	}
+	return nil
 }

@@ -57,7 +57,7 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 			"  stellar cluster join 192.0.2.1 --token-file token --replace home\n" +
 			"  stellar cluster join vps.example.com  # on a member: the server has moved",
 	}
-	cmd.Flags().StringVar(&c.tokenFile, "token-file", "", "file with the join token; - reads standard input")
+	cmd.Flags().StringVar(&c.tokenFile, "token-file", "", "file with the join token (at most 4 KiB); - reads standard input")
 	cmd.Flags().StringVar(&c.destination, "ssh", "", "create the token on the server at this ssh DESTINATION")
 	cmd.Flags().BoolVar(&c.wait, "wait", false, "wait within --timeout for a server that is not up yet, or has no leader")
 	c.addFlags(cmd, "with --ssh: ")

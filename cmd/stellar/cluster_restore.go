@@ -46,7 +46,8 @@ func (a *app) clusterRestoreCommand() *cobra.Command {
 			"The server becomes the only voter of a new generation. The other nodes then reclaim their\n" +
 			"subnets, and the agent ends the reclaim phase once all of them have done so.\n\n" +
 			"A running agent restores with its own configuration. If no agent runs, the command writes\n" +
-			"to the data directory given by the configuration and flags; start the agent afterwards.",
+			"to the data directory given by the configuration and flags; start the agent afterwards.\n\n" +
+			"FILE has at most 4 GiB.",
 		Example: "  stellar cluster restore /var/backups/stellar.backup",
 	}
 	c.add(cmd, "data-dir", "node-name", "listen", "advertise", "run-dir")
@@ -111,9 +112,13 @@ func (c *clusterRestore) read(path string) error {
 			}
 			defer f.Close()
 		}
+		if err := checkBackupSize(f); err != nil {
+			return nil, err
+		}
 		return recovery.ReadBackup(io.TeeReader(f, &file))
 	})
-	if api.CodeOf(err) == api.CodeInvalid {
+	namesFile := errors.Is(err, input.ErrContent)
+	if api.CodeOf(err) == api.CodeInvalid && !namesFile {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if err == nil {

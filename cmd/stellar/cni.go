@@ -47,8 +47,8 @@ func (f *cniFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.name, "name", "stellar", "name of the CNI network; with --network, defaults to that network's name")
 	cmd.Flags().StringVar(&f.network, "network", "", "Stellar network that containers join (default: the one in their label, or 'default')")
 	cmd.Flags().StringSliceVar(&f.binDirs, "bin-dir", []string{auto}, "CNI plugin directories; auto: /opt/cni/bin, the distribution's and containerd's")
-	cmd.Flags().StringVar(&f.confDir, "conf-dir", "/etc/cni/net.d", "CNI configuration directory")
-	cmd.Flags().StringVar(&f.from, "from", auto, "directory to copy the plugins from; auto: this binary's directory, or "+packagedPlugins)
+	cmd.Flags().StringVar(&f.confDir, "conf-dir", "/etc/cni/net.d", "CNI configuration directory, whose files have at most 1 MiB each")
+	cmd.Flags().StringVar(&f.from, "from", auto, "directory to copy the plugins from (at most 256 MiB each); auto: this binary's directory, or "+packagedPlugins)
 }
 
 // config fills in what the flags leave open. Without mustHave it does not matter

@@ -135,12 +135,15 @@ func (a *app) writeReport(path string, r api.IpamReport) error {
 	return nil
 }
 
-// maxReport bounds what is read as a report: that of a thousand full nodes has less.
-const maxReport = 1 << 30
+// maxReport is the size in bytes of the largest report. It holds a problem for every lease of 1,024 full nodes.
+const maxReport = 512 << 20
 
 // readReport reads what writeReport wrote.
 func readReport(path string) (api.IpamReport, error) {
 	data, err := input.File(path, maxReport)
+	if errors.Is(err, input.ErrContent) {
+		return api.IpamReport{}, api.Errorf(api.CodeInvalid, "read report: %w", err)
+	}
 	if err != nil {
 		return api.IpamReport{}, fmt.Errorf("read report: %w", err)
 	}

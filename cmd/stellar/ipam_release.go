@@ -37,7 +37,7 @@ func (a *app) ipamReleaseCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&c.fromReport, "from-report", "", "release the leases that this report file marks as releasable")
+	cmd.Flags().StringVar(&c.fromReport, "from-report", "", "release the leases that this report file marks as releasable (at most 512 MiB)")
 	return a.call(cmd, waitTimeout, c.run)
 }
 

@@ -46,7 +46,7 @@ func (a *app) nodeAddCommand() *cobra.Command {
 			"  stellar node add pi --package dist/stellar_1.0.0_arm64.deb",
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.file, "package", "", "install this .deb, .rpm or .tar.gz instead of a copy of the local installation")
+	f.StringVar(&c.file, "package", "", "install this .deb, .rpm or .tar.gz (at most 256 MiB) instead of a copy of the local installation")
 	f.StringVar(&c.name, "name", "", "name of the new node (default its host name)")
 	f.StringVar(&c.advertise, "advertise", "", "address, DNS name, interface or range at which other nodes reach the new one (default detected)")
 	f.StringVar(&c.server, "server", "", "HOST[:PORT] at which the machine reaches a server (default try the known addresses)")

@@ -32,7 +32,8 @@ func (a *app) snapshotRestoreCommand() *cobra.Command {
 			"which undoes later changes. Removed nodes, removed clients and revoked tokens never come\n" +
 			"back. The command lists what changes and what still differs from the snapshot.\n\n" +
 			"The leader first saves the current state. The cluster starts a new generation, and no new\n" +
-			"subnet is allocated until `stellar cluster end-reclaim`.",
+			"subnet is allocated until `stellar cluster end-reclaim`.\n\n" +
+			"FILE has at most 4 GiB.",
 		Example: "  stellar raft snapshot restore state.snap --dry-run\n" +
 			"  stellar raft snapshot restore state.snap",
 	}

@@ -62,7 +62,7 @@ func (a *app) saveSnapshot(ctx context.Context, cl *client.Client, path string) 
 func (a *app) snapshotInspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "inspect FILE", Short: "Verify a snapshot or backup and show its metadata", Args: cobra.ExactArgs(1),
-		Long:    "Reads the whole file, as a restore would. Needs no agent.",
+		Long:    "Reads the whole file (at most 4 GiB), as a restore would. Needs no agent.",
 		Example: "  stellar raft snapshot inspect state.snap",
 	}
 	return a.attach(cmd, noTimeout, func(_ context.Context, args []string, stdout, _ io.Writer) error {

@@ -58,7 +58,7 @@ func configMarkdown(keys []config.Key) string {
 		"default. An unknown key is an error, reported with its line number. Flags override the environment, which overrides\n" +
 		"the file. Every command reads the agent's socket address from the file; commands with `--config` also read the other keys.\n" +
 		"Changes take effect when the agent restarts, which drops no packets. [`stellar agent config`](cli.md#stellar-agent-config) prints,\n" +
-		"changes and validates the file.\n")
+		"changes and validates the file, which has at most 1 MiB.\n")
 	table := "-"
 	for _, k := range keys {
 		if k.Table != table {

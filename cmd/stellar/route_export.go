@@ -61,7 +61,7 @@ func (a *app) routeExportCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&c.format, "format", "iproute2", "route syntax: iproute2, frr, bird or json")
 	f.StringSliceVar(&c.via, "via", nil, "ROUTER=NEXTHOP: next hop for the nodes behind another router")
-	f.StringVar(&c.history, "history", "", "file that records the exported routes; use one for each router")
+	f.StringVar(&c.history, "history", "", "file that records the exported routes (at most 64 MiB); use one for each router")
 	return a.call(cmd, callTimeout, c.run)
 }
 

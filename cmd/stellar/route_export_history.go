@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/input"
 )
 
 // record saves the exported routes in a history file, and returns the earlier routes that must be withdrawn. The
@@ -57,8 +59,8 @@ func (a *app) stateDir() (string, error) {
 // These outdated routes stay in the file, so that later exports report them again. That is necessary because Stellar
 // cannot know whether the user has applied an export to the router.
 func updateHistory(path string, current []exported) (outdated []exported, err error) {
-	var history []exported
-	if err := atomicfile.ReadJSON(path, &history); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	history, err := readHistory(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	var next []exported
@@ -77,4 +79,18 @@ func updateHistory(path string, current []exported) (outdated []exported, err er
 		}
 	}
 	return outdated, atomicfile.WriteJSON(path, append(next, outdated...))
+}
+
+// maxHistory is the size in bytes of the largest history file. That is over ten times a route to each possible subnet.
+const maxHistory = 64 << 20
+
+func readHistory(path string) (history []exported, err error) {
+	text, err := input.File(path, maxHistory)
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(text, &history); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return history, nil
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/startwatch"
 )
@@ -37,6 +38,9 @@ const (
 	runWatchExitTimeout = 10 * time.Second
 )
 
+// maxCIDFile is the size in bytes of the largest file that can hold a container's ID.
+const maxCIDFile = 4 << 10
+
 // cidFile is the file to which the engine writes the container's ID (--cidfile).
 type cidFile struct {
 	path      string
@@ -54,7 +58,7 @@ func newCIDFile(path string) (cidFile, error) {
 
 // ids returns a slice with the container's ID. The slice is empty until the engine has written the file.
 func (f cidFile) ids() []string {
-	data, err := os.ReadFile(f.path)
+	data, err := input.Bytes(f.path, maxCIDFile)
 	if err != nil {
 		return nil
 	}

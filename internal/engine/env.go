@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/progress"
 )
 
@@ -65,22 +67,23 @@ func (e *Env) ConnectOrDial(ctx context.Context) (*client.Client, error) {
 }
 
 // Rereadable returns a path from which the engine can read a file several times. Standard input and pipes are copied into
-// memory, once per path. Any other path is returned unchanged.
-func (e *Env) Rereadable(path string) (string, error) {
+// memory, once per path. Any other path is returned unchanged. A file of more than limit bytes is refused.
+func (e *Env) Rereadable(path string, limit int64) (string, error) {
 	if copied, ok := e.copies[path]; ok {
 		return copied, nil
 	}
-	var text []byte
-	info, err := os.Stat(path)
+	text, err := input.Interruptible(func() ([]byte, error) {
+		if path == "-" {
+			return input.All(e.Stdin, limit)
+		}
+		return input.Bytes(path, limit)
+	})
 	switch {
-	case path == "-":
-		text, err = io.ReadAll(e.Stdin)
-	case err == nil && (info.Mode()&(os.ModeNamedPipe|os.ModeCharDevice) != 0 || path == "/dev/stdin"):
-		text, err = os.ReadFile(path)
-	default:
-		return path, nil
-	}
-	if err != nil {
+	case errors.Is(err, input.ErrContent):
+		return "", api.Errorf(api.CodeInvalid, "%w", err)
+	case !isStream(path):
+		return path, nil // The engine reports a file that cannot be read.
+	case err != nil:
 		return "", fmt.Errorf("read %s: %w", path, err)
 	}
 	copied, err := MemoryFile(text)
@@ -89,6 +92,15 @@ func (e *Env) Rereadable(path string) (string, error) {
 	}
 	e.copies[path] = copied
 	return copied, err
+}
+
+// isStream reports whether a read consumes the content of the file.
+func isStream(path string) bool {
+	if path == "-" || path == "/dev/stdin" {
+		return true
+	}
+	info, err := os.Stat(path)
+	return err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeCharDevice) != 0
 }
 
 // MemoryFiles is the prefix of the paths that MemoryFile returns.

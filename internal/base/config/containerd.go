@@ -21,7 +21,7 @@ const ContainerdFile = "/etc/containerd/config.toml"
 func ContainerdTexts(root, path string) ([][]byte, error) {
 	var texts [][]byte
 	for todo, seen := []string{path}, 0; seen < len(todo); seen++ {
-		text, err := input.File(filepath.Join(root, todo[seen]), maxFile)
+		text, err := input.File(filepath.Join(root, todo[seen]), MaxFile)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

@@ -37,7 +37,7 @@ var ErrUnread = errors.New("configuration")
 
 // Check returns all that is wrong with a file alone, each problem with its line.
 func Check(path string) error {
-	data, err := input.File(path, maxFile)
+	data, err := input.File(path, MaxFile)
 	if errors.Is(err, input.ErrContent) {
 		return err
 	}
@@ -67,8 +67,8 @@ func Check(path string) error {
 	return errors.Join(errs...)
 }
 
-// maxFile bounds what is read as a configuration.
-const maxFile = 1 << 20
+// MaxFile is the size in bytes of the largest configuration file.
+const MaxFile = 1 << 20
 
 // LoadAddress resolves the address of the API only: a command that just calls
 // the agent does not fail over a key that does not concern it, and reads no file
@@ -96,7 +96,7 @@ func resolve(src Source) (Config, error) {
 	if path == "" {
 		path = DefaultPath
 	}
-	data, err := input.File(path, maxFile)
+	data, err := input.File(path, MaxFile)
 	switch {
 	case src.File == "" && errors.Is(err, fs.ErrNotExist):
 	case err != nil:

@@ -25,25 +25,74 @@ import (
 var ErrContent = errors.New("invalid content")
 
 // File returns the text of a file of at most limit bytes. Errors name the file.
-func File(path string, limit int) ([]byte, error) {
-	text, err := Interruptible(func() ([]byte, error) {
-		f, err := os.Open(path) // of a pipe, this waits for who writes
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close()
-		return all(f, limit)
-	})
-	if _, named := errors.AsType[*os.PathError](err); err == nil || named || errors.Is(err, context.Canceled) {
-		return text, err
+func File(path string, limit int64) ([]byte, error) {
+	data, err := Interruptible(func() ([]byte, error) { return Bytes(path, limit) })
+	if err != nil {
+		return nil, err
 	}
-	return nil, fmt.Errorf("%s: %w", path, err)
+	return namedText(path, data)
 }
 
-// Stream returns the text of r, which has at most limit bytes. After an interrupt r is
+// Stream is like File, for an open file such as standard input. After an interrupt f is
 // still being read from.
-func Stream(r io.Reader, limit int) ([]byte, error) {
-	return Interruptible(func() ([]byte, error) { return all(r, limit) })
+func Stream(f *os.File, limit int64) ([]byte, error) {
+	data, err := Interruptible(func() ([]byte, error) { return All(f, limit) })
+	if err != nil {
+		return nil, err
+	}
+	return namedText(f.Name(), data)
+}
+
+func namedText(name string, data []byte) ([]byte, error) {
+	text, err := Text(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return text, nil
+}
+
+// Bytes opens a file and returns what All does.
+func Bytes(path string, limit int64) ([]byte, error) {
+	f, err := os.Open(path) // of a pipe, this waits for who writes
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return All(f, limit)
+}
+
+// All returns the undecoded content of f. If f has more than limit bytes, All returns ErrContent: for a regular file
+// without reading it, and for a pipe or device after limit bytes. Errors name the file. An interrupt does not end All.
+func All(f *os.File, limit int64) ([]byte, error) {
+	if err := CheckSize(f, limit); err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(data)) > limit {
+		return nil, tooLarge(f, limit)
+	}
+	return data, nil
+}
+
+// CheckSize returns ErrContent if f is a regular file of more than limit bytes. It is for a reader that bounds a stream
+// by itself.
+func CheckSize(f *os.File, limit int64) error {
+	info, err := f.Stat()
+	if err == nil && info.Mode().IsRegular() && info.Size() > limit {
+		return tooLarge(f, limit)
+	}
+	return err
+}
+
+func tooLarge(f *os.File, limit int64) error {
+	units := []string{"bytes", "KiB", "MiB", "GiB"}
+	for limit%1024 == 0 && len(units) > 1 {
+		limit, units = limit/1024, units[1:]
+	}
+	return fmt.Errorf("%s: %w: the file is too large (maximum %d %s)", f.Name(), ErrContent, limit, units[0])
 }
 
 // Line returns the first line of r, without its end; what comes at the end of r is one.
@@ -68,17 +117,6 @@ func Line(r io.Reader) (string, error) {
 
 const maxLine = 4 << 10
 
-func all(r io.Reader, limit int) ([]byte, error) {
-	data, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(data) > limit {
-		return nil, fmt.Errorf("%w: it has more than %d bytes", ErrContent, limit)
-	}
-	return Text(data)
-}
-
 // Interruptible returns what read does, or context.Canceled at an interrupt; read may go
 // on then.
 func Interruptible[T any](read func() (T, error)) (T, error) {
@@ -99,10 +137,12 @@ func Text(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	for n, line := range bytes.Split(text, []byte("\n")) {
+	n := 0
+	for line := range bytes.Lines(text) {
+		n++
 		// UTF-16 without a byte-order mark can be valid UTF-8, but text has no null bytes.
 		if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
-			return nil, fmt.Errorf("%w: line %d is not UTF-8: save the file as UTF-8", ErrContent, n+1)
+			return nil, fmt.Errorf("%w: line %d is not UTF-8: save the file as UTF-8", ErrContent, n)
 		}
 	}
 	return text, nil

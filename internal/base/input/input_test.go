@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -46,6 +47,40 @@ func TestTextInOtherEncodingIsRefused(t *testing.T) {
 		if _, err := Text([]byte(tt.in)); !errors.Is(err, ErrContent) || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: got %v, want %q", name, err, tt.want)
 		}
+	}
+}
+
+func TestLargeFileIsRefusedUnread(t *testing.T) {
+	t.Parallel()
+	f, err := os.Create(filepath.Join(t.TempDir(), "report.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if err := f.Truncate(1 << 20); err != nil {
+		t.Fatal(err)
+	}
+	_, err = Stream(f, 4<<10)
+	if want := f.Name() + ": invalid content: the file is too large (maximum 4 KiB)"; !errors.Is(err, ErrContent) || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	if offset, err := f.Seek(0, io.SeekCurrent); offset != 0 || err != nil {
+		t.Errorf("%d bytes were read (%v)", offset, err)
+	}
+}
+
+func TestLimitIsInclusive(t *testing.T) {
+	t.Parallel()
+	const content = "\xff\x00\x01"
+	path := filepath.Join(t.TempDir(), "binary")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Bytes(path, 3); string(got) != content || err != nil {
+		t.Errorf("at the limit: %q, %v", got, err)
+	}
+	if _, err := Bytes(path, 2); !errors.Is(err, ErrContent) || !strings.HasSuffix(err.Error(), "(maximum 2 bytes)") {
+		t.Errorf("over the limit: %v", err)
 	}
 }
 

@@ -27,11 +27,13 @@ import (
 // Magic begins every backup file.
 const Magic = "STLRSRVR"
 
+// MaxSize is the size in bytes of the largest backup or snapshot file.
+const MaxSize = 4 << 30
+
 const (
 	version     = 1
 	headerSize  = len(Magic) + 4 + 4 + 8
 	maxManifest = 1 << 20
-	maxSnapshot = 4 << 30
 )
 
 // Errors of Read.
@@ -94,7 +96,7 @@ func Read(r io.Reader) (*File, error) {
 		return nil, fmt.Errorf("%w: format %d, this version reads %d", ErrVersion, v, version)
 	}
 	manifestSize, snapshotSize := binary.BigEndian.Uint32(header[4:]), binary.BigEndian.Uint64(header[8:])
-	if manifestSize > maxManifest || snapshotSize > maxSnapshot {
+	if manifestSize > maxManifest || snapshotSize > MaxSize {
 		return nil, fmt.Errorf("%w: invalid header", ErrChecksum)
 	}
 	if _, err := io.CopyN(&all, r, int64(manifestSize)+int64(snapshotSize)+sha256.Size); err != nil {

@@ -47,12 +47,15 @@ func (f SecretFile) read() ([]byte, error) {
 		return nil, refusal("does not exist")
 	case err != nil:
 		return nil, refusal("cannot be read (%v)", errors.Unwrap(err))
-	case !info.Mode().IsRegular() || info.Size() > maxSecretFile:
-		return nil, refusal("is not a regular file of at most %d bytes", maxSecretFile)
+	case !info.Mode().IsRegular():
+		return nil, refusal("is not a regular file")
 	case info.Mode().Perm()&0o066 != 0:
 		return nil, refusal("is open to other users (mode %04o)", info.Mode().Perm()).WithHint(hint.AsRoot("chmod 600 " + shellescape.Quote(path)).Quoted())
 	}
-	data, err := os.ReadFile(path)
+	data, err := input.Bytes(path, maxSecretFile)
+	if errors.Is(err, input.ErrContent) {
+		return nil, api.Errorf(api.CodeInvalid, "the secret file %w", err).WithHint(makeOne)
+	}
 	if err != nil {
 		return nil, refusal("cannot be read (%v)", errors.Unwrap(err))
 	}

@@ -6,7 +6,6 @@ import (
 	"compress/gzip"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/input"
 )
 
 // Files of an installation, relative to its root. packaging/stage.sh writes the first two.
@@ -66,17 +66,12 @@ const maxPackage = 256 << 20
 
 // ReadPackage reads a .deb, .rpm or .tar.gz file built by `make dist`. It detects the format from the file's content.
 func ReadPackage(path string) (*Package, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, api.Errorf(api.CodeInvalid, "package: %w", err)
-	}
-	defer func() { _ = file.Close() }() // The file was only read.
-	data, err := io.ReadAll(io.LimitReader(file, maxPackage+1))
+	data, err := input.Bytes(path, maxPackage)
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "package: %w", err)
 	}
 	for _, f := range []format{debFormat, rpmFormat, tarFormat} {
-		if bytes.HasPrefix(data, []byte(f.magic)) && len(data) <= maxPackage {
+		if bytes.HasPrefix(data, []byte(f.magic)) {
 			return &Package{Name: filepath.Base(path), format: f, data: data}, nil
 		}
 	}

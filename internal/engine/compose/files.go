@@ -54,7 +54,7 @@ func IsOverride(path string) bool {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return false // The path may be a pipe, whose content a read would consume.
 	}
-	text, err := input.File(path, maxOverride)
+	text, err := input.File(path, MaxFile)
 	return err == nil && bytes.HasPrefix(text, []byte(strings.TrimSpace(OverrideHeader)))
 }
 
@@ -77,8 +77,8 @@ func IsOverrideOrLost(path string) bool {
 	return filepath.Base(path) == ListedOverride && IsMissing(path)
 }
 
-// maxOverride is the maximum number of bytes that IsOverride reads.
-const maxOverride = 16 << 20
+// MaxFile is the size in bytes of the largest compose file or env file.
+const MaxFile = 16 << 20
 
 // firstIn returns the path of the first name that exists in dir, or nil.
 func firstIn(dir string, names []string) []string {

@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/project"
@@ -170,7 +171,7 @@ func overrideDefect(path string, project *compose.Project, local *compose.LocalS
 		return ""
 	}
 	var saved compose.Project
-	if text, err := os.ReadFile(path); err != nil || yaml.Unmarshal(text, &saved) != nil {
+	if text, err := input.File(path, compose.MaxFile); err != nil || yaml.Unmarshal(text, &saved) != nil {
 		return "it is not valid YAML"
 	}
 	disables := func(name string) bool { return slices.Contains(saved.Services[name].Profiles, elsewhereProfile+name) }

@@ -180,7 +180,7 @@ func parseProject(config []byte) (*compose.Project, error) {
 func (c *Compose) copyPipes() (err error) {
 	for _, files := range [][]string{c.line.Files, c.line.EnvFiles} {
 		for i, file := range files {
-			if files[i], err = c.env.Rereadable(file); err != nil {
+			if files[i], err = c.env.Rereadable(file, compose.MaxFile); err != nil {
 				return err
 			}
 		}

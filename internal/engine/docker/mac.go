@@ -3,12 +3,12 @@ package docker
 import (
 	"context"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 )
@@ -78,7 +78,7 @@ func declaresMAC(ctx context.Context, docker string, k container) bool {
 		// The files cannot be evaluated, perhaps because a variable is unset. To be safe, assume that any mac_address in them
 		// belongs to this service.
 		return slices.ContainsFunc(files.Files, func(path string) bool {
-			content, _ := os.ReadFile(path) // An unreadable file declares nothing.
+			content, _ := input.Bytes(path, compose.MaxFile) // An unreadable file declares nothing.
 			return strings.Contains(string(content), "mac_address")
 		})
 	}

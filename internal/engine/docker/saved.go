@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 )
@@ -79,7 +80,7 @@ func (c *Compose) overridePath() string {
 
 // savedDisablesServices reports whether the saved override file disables any service on this machine.
 func (c *Compose) savedDisablesServices() bool {
-	text, _ := os.ReadFile(c.saved) // If no override is saved, the read fails and text is empty.
+	text, _ := input.File(c.saved, compose.MaxFile) // If no override is saved, the read fails and text is empty.
 	return bytes.Contains(text, []byte(elsewhereProfile))
 }
 
@@ -170,7 +171,7 @@ func (c *Compose) saveSelection(ctx context.Context, project *compose.Project) s
 			"type `stellar compose override -o %s`, and add that file to COMPOSE_FILE in .env", path, harm, compose.ListedOverride)
 		return ""
 	}
-	if old, _ := os.ReadFile(path); !bytes.Equal(old, text) { // A missing file reads as empty, so it is written.
+	if old, _ := input.Bytes(path, compose.MaxFile); !bytes.Equal(old, text) { // A missing file reads as empty, so it is written.
 		if err := writeProjectFile(path, text); err != nil {
 			c.env.Warn("a plain `docker compose up` here may start the services of other machines: %v", err)
 			return c.saved

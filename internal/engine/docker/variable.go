@@ -3,12 +3,13 @@ package docker
 import (
 	"cmp"
 	"context"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/linux/procfs"
 )
 
@@ -30,7 +31,7 @@ func (c *Compose) variables(ctx context.Context) []string {
 	// on --no-interpolate for some projects.
 	text, _ := c.docker(ctx, c.line.With("config", "--no-interpolate")...)
 	for _, file := range slices.Concat(c.line.Files, c.found, c.envFiles()) {
-		content, _ := os.ReadFile(file) // If ReadFile fails, there is no text to search for variables.
+		content, _ := input.Bytes(file, compose.MaxFile) // An unreadable file mentions no variable.
 		text += "\n" + string(content)
 	}
 	names := []string{"HOME"}
@@ -46,7 +47,7 @@ func (c *Compose) variables(ctx context.Context) []string {
 func (c *Compose) inEnvFile(variable string) bool {
 	assignment := regexp.MustCompile(`(?m)^\x{FEFF}?\s*(export\s+)?` + variable + `\s*[=:]`)
 	return slices.ContainsFunc(c.envFiles(), func(file string) bool {
-		text, _ := os.ReadFile(file) // A missing file assigns nothing.
+		text, _ := input.Bytes(file, compose.MaxFile) // A missing file assigns nothing.
 		return assignment.Match(text)
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/linux/hostaddr"
@@ -168,10 +169,13 @@ type config struct {
 // hostGatewayVariable is the environment variable that sets config.HostGatewayIP.
 const hostGatewayVariable = "NERDCTL_HOST_GATEWAY_IP"
 
+// maxConfig is the size in bytes of the largest nerdctl.toml.
+const maxConfig = 1 << 20
+
 // readConfig returns nerdctl's effective settings. It ignores an unreadable configuration file, because nerdctl reports that itself.
 func readConfig(getenv func(string) string) config {
 	var file config
-	text, err := os.ReadFile(cmp.Or(getenv("NERDCTL_TOML"), "/etc/nerdctl/nerdctl.toml"))
+	text, err := input.Bytes(cmp.Or(getenv("NERDCTL_TOML"), "/etc/nerdctl/nerdctl.toml"), maxConfig)
 	if err != nil || toml.Unmarshal(text, &file) != nil {
 		file = config{}
 	}

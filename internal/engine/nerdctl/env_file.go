@@ -32,15 +32,18 @@ func (c *Compose) loadEnvFiles() (err error) {
 		return nil
 	}
 	for _, file := range files {
-		path, err := c.env.Rereadable(file)
+		path, err := c.env.Rereadable(file, maxEnvFiles)
 		if err != nil {
 			return err
 		}
-		text, err := input.File(path, max(0, maxEnvFiles-len(c.envText)-1))
+		text, err := input.File(path, maxEnvFiles)
 		if err != nil {
 			return api.Errorf(api.CodeInvalid, "read an env file: %w", err)
 		}
 		c.envText = append(append(c.envText, text...), '\n')
+		if len(c.envText) > maxEnvFiles {
+			return api.Errorf(api.CodeInvalid, "with %s, the env files are too large (maximum %d MiB together)", file, maxEnvFiles>>20)
+		}
 	}
 	c.line.EnvFile, err = engine.MemoryFile(c.envText)
 	return errors.Join(err, os.Setenv("COMPOSE_DISABLE_ENV_FILE", "true"))

@@ -29,7 +29,7 @@ func (c *Compose) load(ctx context.Context) (err error) {
 		return err
 	}
 	for i, file := range c.line.Files {
-		if c.line.Files[i], err = c.env.Rereadable(file); err != nil {
+		if c.line.Files[i], err = c.env.Rereadable(file, compose.MaxFile); err != nil {
 			return err
 		}
 	}

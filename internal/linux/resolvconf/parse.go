@@ -1,10 +1,10 @@
 package resolvconf
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
@@ -21,14 +21,16 @@ type Settings struct {
 	Options []string     // the words of all options lines
 }
 
+// maxResolvConf is the size in bytes of the largest resolv.conf. A container can write to its own.
+const maxResolvConf = 1 << 20
+
 // Read parses the resolv.conf at path. It ignores a byte-order mark, comments and invalid lines.
 func Read(path string) (Settings, error) {
-	r, err := os.Open(path)
+	data, err := input.Bytes(path, maxResolvConf)
 	if err != nil {
 		return Settings{}, err
 	}
-	defer func() { _ = r.Close() }()
-	text, err := io.ReadAll(input.Reader(r))
+	text, err := io.ReadAll(input.Reader(bytes.NewReader(data)))
 	if err != nil {
 		return Settings{}, err
 	}

@@ -114,6 +114,9 @@ func networks(dir string) (out []network, err error) {
 	return out, err
 }
 
+// maxConf is the size in bytes of the largest CNI configuration.
+const maxConf = 1 << 20
+
 // eachConf reads the files that runtimes take for configurations.
 func eachConf(dir string, read func(path string, text []byte)) error {
 	entries, err := os.ReadDir(dir)
@@ -125,7 +128,7 @@ func eachConf(dir string, read func(path string, text []byte)) error {
 		if e.IsDir() || !slices.Contains([]string{".conf", ".conflist", ".json"}, filepath.Ext(path)) {
 			continue
 		}
-		text, err := os.ReadFile(path)
+		text, err := input.Bytes(path, maxConf)
 		if err != nil {
 			return err
 		}

@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/ident"
+	"stellar.io/stellar/internal/base/input"
 )
 
 // Plugins are the programs that are installed; Needed is what nerdctl wants to
@@ -325,7 +326,7 @@ func pluginState(path, from string) (File, error) {
 		f.State, f.Reason = Foreign, "not a regular file"
 		return f, nil
 	}
-	have, err := os.ReadFile(path)
+	have, err := input.Bytes(path, maxPlugin)
 	if err != nil {
 		return f, err
 	}
@@ -334,7 +335,7 @@ func pluginState(path, from string) (File, error) {
 		f.State, f.Reason = Foreign, "another program has this name"
 		return f, nil
 	}
-	want, err := os.ReadFile(from)
+	want, err := input.Bytes(from, maxPlugin)
 	if errors.Is(err, fs.ErrNotExist) {
 		return f, nil // nothing to compare it with
 	}
@@ -347,10 +348,13 @@ func pluginState(path, from string) (File, error) {
 	return f, nil
 }
 
+// maxPlugin is the size in bytes of the largest plugin. Real plugins are many times smaller.
+const maxPlugin = 256 << 20
+
 // copyPlugin installs a plugin in one step: a runtime that executes it meanwhile
 // runs the old one or the new one.
 func copyPlugin(from, to string) error {
-	data, err := os.ReadFile(from)
+	data, err := input.Bytes(from, maxPlugin)
 	if err != nil {
 		return err
 	}
