@@ -789,6 +789,7 @@ func init() {
 			ipamReserveAddress.Reason = (*source).Reason
 			ipamReserveAddress.Node = NodeID((*source).Node)
 			ipamReserveAddress.Epoch = pIpampbEpochToIpamEpoch((*source).Epoch)
+			ipamReserveAddress.UnicodeReason = (*source).UnicodeReason
 		}
 		return ipamReserveAddress
 	}
@@ -799,6 +800,7 @@ func init() {
 		ipampbReserveAddress.Reason = source.Reason
 		ipampbReserveAddress.Node = ipamNodeIDToString(source.Node)
 		ipampbReserveAddress.Epoch = ipamEpochToPIpampbEpoch(source.Epoch)
+		ipampbReserveAddress.UnicodeReason = source.UnicodeReason
 		return &ipampbReserveAddress, nil
 	}
 	revocationFromPB = func(source *ipampb.ReportRevoked) Revocation {
