@@ -30,6 +30,12 @@ var codes = map[connect.Code]api.Code{
 	connect.CodeUnavailable:      api.CodeUnreachable,
 }
 
+// invalidUTF8Error is protobuf's error for a string that it cannot encode.
+type invalidUTF8Error interface {
+	error
+	InvalidUTF8() bool
+}
+
 // fail makes the error of a call speak the words of package api.
 func (c *Client) fail(ctx context.Context, err error) error {
 	if err == nil {
@@ -46,6 +52,9 @@ func (c *Client) fail(ctx context.Context, err error) error {
 	// An errno is the kernel's answer, also if the deadline has passed since.
 	if d, ok := errors.AsType[*dialError](err); ok && (ctx.Err() == nil || errors.As(d.err, new(syscall.Errno))) {
 		return fromDial(d)
+	}
+	if _, ok := errors.AsType[invalidUTF8Error](err); ok {
+		return api.Errorf(api.CodeInvalid, "an argument is not UTF-8").WithHint("set the terminal's encoding to UTF-8")
 	}
 	ce, ok := errors.AsType[*connect.Error](err)
 	if !ok {

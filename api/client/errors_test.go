@@ -60,3 +60,21 @@ func TestDialErrorAtDeadline(t *testing.T) {
 		t.Errorf("got %v, want the missing socket", err)
 	}
 }
+
+// protobuf cannot encode a string that is not UTF-8, so such a call fails before it connects.
+func TestArgumentThatIsNotUTF8(t *testing.T) {
+	t.Parallel()
+	c, err := New("unix://" + t.TempDir() + "/absent.sock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const latin1 = "B\xfcro"
+	_, network := c.Network(t.Context(), latin1)
+	_, services := c.Services(t.Context(), latin1)
+	reserve := c.Reserve(t.Context(), api.Reservation{Reason: latin1})
+	for _, err := range []error{network, services, reserve} {
+		if api.CodeOf(err) != api.CodeInvalid || !strings.Contains(err.Error(), "is not UTF-8") {
+			t.Errorf("got %v, want a refusal that names the encoding", err)
+		}
+	}
+}

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
@@ -19,6 +18,6 @@ func (c *Client) AddExternalService(ctx context.Context, s api.ExternalServiceSp
 // RemoveExternalService removes an external service of the agent's node and returns it. With dryRun, it only returns
 // the service.
 func (c *Client) RemoveExternalService(ctx context.Context, name string, dryRun bool) (api.ExternalService, error) {
-	m, err := c.services.RemoveExternal(ctx, &stellarv1.ServicesRemoveExternalRequest{Name: strings.ToValidUTF8(name, "?"), DryRun: dryRun})
+	m, err := c.services.RemoveExternal(ctx, &stellarv1.ServicesRemoveExternalRequest{Name: name, DryRun: dryRun})
 	return wire.ToExternalService(m.GetService()), err
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
@@ -24,6 +23,6 @@ func (c *Client) PortForwards(ctx context.Context, q api.PortForwardQuery) ([]ap
 // RemovePortForward closes a forwarded port. node and port have the same syntax as in api.PortForwardSpec. The result's
 // Problem is set if the node has not confirmed the removal.
 func (c *Client) RemovePortForward(ctx context.Context, node, port string) (api.PortForward, error) {
-	m, err := c.ports.Remove(ctx, &stellarv1.PortsRemoveRequest{Node: strings.ToValidUTF8(node, "?"), Port: strings.ToValidUTF8(port, "?")})
+	m, err := c.ports.Remove(ctx, &stellarv1.PortsRemoveRequest{Node: node, Port: port})
 	return wire.ToPortForward(m.GetPort()), err
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
@@ -12,5 +11,5 @@ import (
 
 // Services lists the services of a compose project on all nodes. An empty project selects all projects.
 func (c *Client) Services(ctx context.Context, project string) (api.ServiceList, error) {
-	return rpc.Call(ctx, c.services.List, &stellarv1.ServicesListRequest{Project: strings.ToValidUTF8(project, "?")}, wire.ToServiceList)
+	return rpc.Call(ctx, c.services.List, &stellarv1.ServicesListRequest{Project: project}, wire.ToServiceList)
 }

@@ -52,7 +52,7 @@ func checkJoin(s api.JoinSpec) error {
 	case len(s.Token) > maxToken:
 		return api.Errorf(api.CodeInvalid, "token is too long: %d bytes", len(s.Token))
 	case len(s.Replace) > maxName:
-		return api.Errorf(api.CodeInvalid, "invalid node name %s", quoted(s.Replace))
+		return api.Errorf(api.CodeInvalid, "the name of the node to replace is too long: %d bytes (maximum %d)", len(s.Replace), maxName)
 	}
 	return nil
 }

@@ -8,10 +8,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/ipam"
 )
-
-// maxReason bounds the reason of a reservation: it is replicated to every node.
-const maxReason = 256
 
 type ipamHandler struct{ *Server }
 
@@ -43,8 +41,8 @@ func (h ipamHandler) Reserve(ctx context.Context, m *stellarv1.IpamReserveReques
 	if err != nil {
 		return nil, err
 	}
-	if len(m.GetReason()) > maxReason {
-		return nil, api.Errorf(api.CodeInvalid, "reason is too long: %d bytes (maximum %d)", len(m.GetReason()), maxReason)
+	if err := ipam.CheckReason(m.GetReason()); err != nil {
+		return nil, err
 	}
 	if err := h.backend.Reserve(ctx, api.Reservation{Prefix: p, Reason: m.GetReason()}); err != nil {
 		return nil, err
