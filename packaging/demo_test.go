@@ -95,7 +95,7 @@ func TestDemo(t *testing.T) {
 		out := d.run("", "up")
 		for _, want := range []string{
 			`web# wget -qO- http://db\nhello 172\.16\.0\.\d+, this is db\n`,
-			`:8080\nhello 192\.0\.2\.254, this is web\n`,
+			`:8080\nhello 192\.168\.77\.254, this is web\n`,
 			`guest# .*\n\(no answer from db\)\n.*network allow.*\nguest# .*\nhello .*, this is db\n`,
 			`kill -KILL \d+\n`,
 		} {
