@@ -10,10 +10,8 @@ import (
 // while the state goes on, by one at a time.
 type Snapshot struct{ tables tables }
 
-// Snapshot returns the present state in O(1). Like any read, it may run beside other reads.
+// Snapshot returns the present state in O(1). It may run beside reads, but not beside another Snapshot.
 func (s *State) Snapshot() *Snapshot {
-	s.snapshotting.Lock()
-	defer s.snapshotting.Unlock()
 	return &Snapshot{tables{
 		index:        s.index,
 		cluster:      s.cluster,

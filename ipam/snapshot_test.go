@@ -238,20 +238,3 @@ func (w *limitedWriter) Write(b []byte) (int, error) {
 	w.left -= len(b)
 	return len(b), nil
 }
-
-// TestSnapshotsBesideEachOther lets the race detector check that several readers may take a snapshot at once.
-func TestSnapshotsBesideEachOther(t *testing.T) {
-	t.Parallel()
-	s := cluster(t, 2)
-	var written [2]bytes.Buffer
-	var wg sync.WaitGroup
-	for i := range written {
-		wg.Go(func() {
-			if _, err := s.Snapshot().WriteTo(&written[i]); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	wg.Wait()
-	equal(t, "snapshot", written[0].Bytes(), written[1].Bytes())
-}

@@ -3,15 +3,12 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
-	"sync"
 )
 
 // State is the replicated state. It is not safe for concurrent use.
 type State struct {
 	tables
 	derived
-	// snapshotting serializes Snapshot, which readers may call although it marks the tables as shared.
-	snapshotting sync.Mutex
 }
 
 // tables is what a snapshot holds: all of the state that cannot be worked out

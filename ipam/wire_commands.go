@@ -3,7 +3,6 @@ package ipam
 import (
 	"fmt"
 	"reflect"
-	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -194,58 +193,61 @@ var (
 	portTargetFieldsToPB func(*PortTarget) *ipampb.PortTarget
 )
 
-// allCommands lists all commands. It is built on first use, because the conversions are assigned by an init function.
-var allCommands = sync.OnceValue(func() commandCodecs {
+var allCommands = listCommands()
+
+// listCommands registers each command. It passes pointers, because the conversions are assigned later, by an init
+// function.
+func listCommands() commandCodecs {
 	c := commandCodecs{map[reflect.Type]commandEncoder{}, map[protoreflect.FieldDescriptor]commandDecoder{}}
-	c.add(initClusterToPB, initClusterFromPB)
-	c.add(registerNodeToPB, registerNodeFromPB)
-	c.add(updateNodeToPB, updateNodeFromPB)
-	c.add(removeNodeToPB, removeNodeFromPB)
-	c.add(claimSubnetToPB, claimSubnetFromPB)
-	c.add(releaseSubnetToPB, releaseSubnetFromPB)
-	c.add(bindLeaseToPB, bindLeaseFromPB)
-	c.add(markLeaseToPB, markLeaseFromPB)
-	c.add(releaseLeaseToPB, releaseLeaseFromPB)
-	c.add(freeLeaseToPB, freeLeaseFromPB)
-	c.add(reserveAddressToPB, reserveAddressFromPB)
-	c.add(unreserveAddressToPB, unreserveAddressFromPB)
-	c.add(tickToPB, tickFromPB)
-	c.add(createTokenToPB, createTokenFromPB)
-	c.add(revokeTokenToPB, revokeTokenFromPB)
-	c.add(joinNodeToPB, joinNodeFromPB)
-	c.add(drainNodeToPB, drainNodeFromPB)
-	c.add(raiseGenerationToPB, raiseGenerationFromPB)
-	c.add(endReclaimToPB, endReclaimFromPB)
-	c.add(claimHeldToPB, claimHeldFromPB)
-	c.add(setFactsToPB, setFactsFromPB)
-	c.add(setToPB, setFromPB)
-	c.add(setServiceToPB, setServiceFromPB)
-	c.add(addClientToPB, addClientFromPB)
-	c.add(removeClientToPB, removeClientFromPB)
-	c.add(createNetworkToPB, createNetworkFromPB)
-	c.add(setNetworkToPB, setNetworkFromPB)
-	c.add(removeNetworkToPB, removeNetworkFromPB)
-	c.add(allowNetworkToPB, allowNetworkFromPB)
-	c.add(denyNetworkToPB, denyNetworkFromPB)
-	c.add(setLeaseNamesToPB, setLeaseNamesFromPB)
-	c.add(reclaimNetworkToPB, reclaimNetworkFromPB)
-	c.add(reportRevokedToPB, reportRevokedFromPB)
-	c.add(growNetworkToPB, growNetworkFromPB)
-	c.add(upProjectToPB, upProjectFromPB)
-	c.add(downProjectToPB, downProjectFromPB)
-	c.add(setIPv6ToPB, setIPv6FromPB)
-	c.add(joinRouterToPB, joinRouterFromPB)
-	c.add(setPlacementToPB, setPlacementFromPB)
-	c.add(addPortForwardToPB, addPortForwardFromPB)
-	c.add(removePortForwardToPB, removePortForwardFromPB)
-	c.add(setOverrideToPB, setOverrideFromPB)
-	c.add(pinPortForwardToPB, pinPortForwardFromPB)
-	c.add(addPinnedPortForwardToPB, addPinnedPortForwardFromPB)
-	c.add(setVotersToPB, setVotersFromPB)
-	c.add(setEncryptToPB, setEncryptFromPB)
-	c.add(updatePortPinToPB, updatePortPinFromPB)
+	c.add(&initClusterToPB, &initClusterFromPB)
+	c.add(&registerNodeToPB, &registerNodeFromPB)
+	c.add(&updateNodeToPB, &updateNodeFromPB)
+	c.add(&removeNodeToPB, &removeNodeFromPB)
+	c.add(&claimSubnetToPB, &claimSubnetFromPB)
+	c.add(&releaseSubnetToPB, &releaseSubnetFromPB)
+	c.add(&bindLeaseToPB, &bindLeaseFromPB)
+	c.add(&markLeaseToPB, &markLeaseFromPB)
+	c.add(&releaseLeaseToPB, &releaseLeaseFromPB)
+	c.add(&freeLeaseToPB, &freeLeaseFromPB)
+	c.add(&reserveAddressToPB, &reserveAddressFromPB)
+	c.add(&unreserveAddressToPB, &unreserveAddressFromPB)
+	c.add(&tickToPB, &tickFromPB)
+	c.add(&createTokenToPB, &createTokenFromPB)
+	c.add(&revokeTokenToPB, &revokeTokenFromPB)
+	c.add(&joinNodeToPB, &joinNodeFromPB)
+	c.add(&drainNodeToPB, &drainNodeFromPB)
+	c.add(&raiseGenerationToPB, &raiseGenerationFromPB)
+	c.add(&endReclaimToPB, &endReclaimFromPB)
+	c.add(&claimHeldToPB, &claimHeldFromPB)
+	c.add(&setFactsToPB, &setFactsFromPB)
+	c.add(&setToPB, &setFromPB)
+	c.add(&setServiceToPB, &setServiceFromPB)
+	c.add(&addClientToPB, &addClientFromPB)
+	c.add(&removeClientToPB, &removeClientFromPB)
+	c.add(&createNetworkToPB, &createNetworkFromPB)
+	c.add(&setNetworkToPB, &setNetworkFromPB)
+	c.add(&removeNetworkToPB, &removeNetworkFromPB)
+	c.add(&allowNetworkToPB, &allowNetworkFromPB)
+	c.add(&denyNetworkToPB, &denyNetworkFromPB)
+	c.add(&setLeaseNamesToPB, &setLeaseNamesFromPB)
+	c.add(&reclaimNetworkToPB, &reclaimNetworkFromPB)
+	c.add(&reportRevokedToPB, &reportRevokedFromPB)
+	c.add(&growNetworkToPB, &growNetworkFromPB)
+	c.add(&upProjectToPB, &upProjectFromPB)
+	c.add(&downProjectToPB, &downProjectFromPB)
+	c.add(&setIPv6ToPB, &setIPv6FromPB)
+	c.add(&joinRouterToPB, &joinRouterFromPB)
+	c.add(&setPlacementToPB, &setPlacementFromPB)
+	c.add(&addPortForwardToPB, &addPortForwardFromPB)
+	c.add(&removePortForwardToPB, &removePortForwardFromPB)
+	c.add(&setOverrideToPB, &setOverrideFromPB)
+	c.add(&pinPortForwardToPB, &pinPortForwardFromPB)
+	c.add(&addPinnedPortForwardToPB, &addPinnedPortForwardFromPB)
+	c.add(&setVotersToPB, &setVotersFromPB)
+	c.add(&setEncryptToPB, &setEncryptFromPB)
+	c.add(&updatePortPinToPB, &updatePortPinFromPB)
 	return c
-})
+}
 
 type (
 	commandEncoder func(Command) (*ipampb.Command, error)
@@ -259,7 +261,7 @@ type commandCodecs struct {
 }
 
 // add registers the command C, whose message is M.
-func (c commandCodecs) add[C Command, M proto.Message](encode func(C) (M, error), decode func(M) C) {
+func (c commandCodecs) add[C Command, M proto.Message](encode *func(C) (M, error), decode *func(M) C) {
 	var message M
 	kinds := new(ipampb.Command).ProtoReflect().Descriptor().Fields()
 	for i := range kinds.Len() {
@@ -267,9 +269,9 @@ func (c commandCodecs) add[C Command, M proto.Message](encode func(C) (M, error)
 		if field.Message() != message.ProtoReflect().Descriptor() {
 			continue
 		}
-		c.decoders[field] = func(m proto.Message) Command { return decode(m.(M)) }
+		c.decoders[field] = func(m proto.Message) Command { return (*decode)(m.(M)) }
 		c.encoders[reflect.TypeFor[C]()] = func(command Command) (*ipampb.Command, error) {
-			m, err := encode(command.(C))
+			m, err := (*encode)(command.(C))
 			if err != nil {
 				return nil, err
 			}
@@ -282,7 +284,7 @@ func (c commandCodecs) add[C Command, M proto.Message](encode func(C) (M, error)
 
 // commandToPB returns ErrInvalid for a command that no node could decode.
 func commandToPB(c Command) (*ipampb.Command, error) {
-	encode, ok := allCommands().encoders[reflect.TypeOf(c)]
+	encode, ok := allCommands.encoders[reflect.TypeOf(c)]
 	if !ok {
 		return nil, fmt.Errorf("%w: %T has no message in ipam.proto", ErrInvalid, c)
 	}
@@ -293,7 +295,7 @@ func commandToPB(c Command) (*ipampb.Command, error) {
 func commandFromPB(p *ipampb.Command) Command {
 	m := p.ProtoReflect()
 	field := m.WhichOneof(m.Descriptor().Oneofs().Get(0))
-	decode, ok := allCommands().decoders[field]
+	decode, ok := allCommands.decoders[field]
 	if !ok {
 		return nil
 	}

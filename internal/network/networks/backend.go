@@ -57,6 +57,7 @@ type Backend struct {
 	DiscoverySocket func(ctx context.Context, network string) *api.DiscoverySocket
 
 	creating   sync.Mutex // held from the choice of a prefix until its network exists
+	resizing   sync.Mutex // held while resize takes a snapshot, because a view excludes no other view
 	connecting sync.Mutex // serializes ConnectDocker and DisconnectDocker
 }
 

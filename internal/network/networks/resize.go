@@ -20,10 +20,12 @@ func (b *Backend) resize(ctx context.Context, p *Parts, name string, bits int) e
 	var commands []ipam.Command
 	var snapshot *ipam.Snapshot
 	var err error
+	b.resizing.Lock()
 	p.View(func(s *ipam.State) {
 		commands, err = resizeCommands(s, b.ID, name, bits)
 		snapshot = s.Snapshot()
 	})
+	b.resizing.Unlock()
 	if err != nil || len(commands) == 0 {
 		return explain(err, name)
 	}
