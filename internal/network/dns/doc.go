@@ -16,7 +16,7 @@
 // readiness until the agent has read its labels and probed its port.
 //
 // The server runs in a separate process and saves the zone to disk, so that queries keep working while the agent is down or
-// being upgraded. Changes to hosts and records are sent, applied and saved incrementally.
+// being upgraded. Changes to hosts and records are sent and applied incrementally.
 //
 // The server gives these guarantees:
 //   - An existing name never gets NXDOMAIN. While the agent is not keeping the zone up to date, an unknown name gets REFUSED

@@ -39,14 +39,14 @@ func (s *Server) keep(ctx context.Context) {
 		if err := s.Save(); err != nil {
 			s.log.Warn("cannot save DNS names: after a restart the server must wait for the agent", "err", err)
 		}
-		if s.cfg.Kept != nil {
-			s.cfg.Kept()
-		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.urgent:
 		case <-time.After(keepPause):
+			if s.cfg.Kept != nil && len(s.dirty) == 0 {
+				s.cfg.Kept()
+			}
 		}
 	}
 }

@@ -31,8 +31,8 @@ type Config struct {
 	// are read.
 	Passed *Sockets
 	Begun  func()
-	// Kept is called when the whole zone was written: that, and what led to it, has taken memory
-	// that is not needed any more.
+	// Kept is called when the zone has been saved and no further change waits, so that the memory that both took can
+	// be released.
 	Kept func()
 }
 
