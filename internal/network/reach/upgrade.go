@@ -49,7 +49,7 @@ func upgradeChecks(s *ipam.State, self ipam.NodeID, port uint16) []api.Check {
 	}
 	slices.Sort(names)
 	problem := fmt.Sprintf("containers' packets to %s pass a link with public addresses in plain text, because the cluster has not stored the setting encrypt", strings.Join(names, ", "))
-	fix := fmt.Sprintf("open %d/udp on all nodes, and then on a control node: stellar cluster set encrypt=auto", port) +
+	fix := fmt.Sprintf("make sure that all nodes have WireGuard and an open %d/udp, and then on a control node: stellar cluster set encrypt=auto", port) +
 		"; or, if no stranger shares the link, on a control node: stellar cluster set encrypt=remote"
 	return []api.Check{api.Check{Name: cause.Unencrypted, State: api.Warn, Reason: problem}.WithFix(fix)}
 }

@@ -1,11 +1,22 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 )
+
+// encryptInForce returns the value of encrypt that the nodes follow. An old store may lack the setting, and its paths
+// are then those of remote.
+func encryptInForce(s *ipam.State) string {
+	if reach.DefaultIsDue(s) {
+		return ipam.EncryptAuto
+	}
+	return cmp.Or(s.Setting(ipam.SettingEncrypt), ipam.EncryptRemote)
+}
 
 // setEncrypt changes the setting encrypt.
 func setEncrypt(ctx context.Context, cluster Cluster, value string) error {

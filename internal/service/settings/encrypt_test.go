@@ -12,7 +12,12 @@ import (
 // pairOnLink returns a cluster with encrypt=always, whose nodes a and b share the /24 that begins with link.
 func pairOnLink(t *testing.T, link string) localCluster {
 	t.Helper()
-	commands := []ipam.Command{ipam.Set{Key: ipam.SettingEncrypt, Value: ipam.EncryptAlways}}
+	return pairWith(t, link, ipam.Set{Key: ipam.SettingEncrypt, Value: ipam.EncryptAlways})
+}
+
+// pairWith is like pairOnLink, but takes the cluster's settings from the commands.
+func pairWith(t *testing.T, link string, commands ...ipam.Command) localCluster {
+	t.Helper()
 	for name, host := range map[string]string{"a": "1", "b": "2"} {
 		id := ipam.NodeID(strings.Repeat(name, 32))
 		commands = append(commands,
@@ -39,5 +44,16 @@ func TestExitKeepsTunnelOnPublicLink(t *testing.T) {
 	}
 	if err := setEncrypt(t.Context(), cluster, ipam.EncryptRemote); api.CodeOf(err) != api.CodeConflict {
 		t.Errorf("encrypt=remote ends the tunnel, but got %v", err)
+	}
+}
+
+func TestStoreWithoutEncryptShowsWhatIsInForce(t *testing.T) {
+	t.Parallel()
+	for link, want := range map[string]string{"192.0.2.": ipam.EncryptRemote, "192.168.1.": ipam.EncryptAuto} {
+		pairWith(t, link).View(func(s *ipam.State) {
+			if got := encryptInForce(s); got != want {
+				t.Errorf("on the link %s0/24: got encrypt=%s, want %s", link, got, want)
+			}
+		})
 	}
 }

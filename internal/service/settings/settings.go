@@ -43,13 +43,11 @@ func (a Backend) Settings(context.Context) ([]api.Setting, error) {
 	if err != nil {
 		return nil, err
 	}
-	encrypt, relay := ipam.EncryptAuto, "" // An old store may lack the setting; see reach.DefaultIsDue.
+	var encrypt, relay string
 	var ipv6, named, routers []api.Setting
 	local := a.LocalNames()
 	n.View(func(s *ipam.State) {
-		if v := s.Setting(ipam.SettingEncrypt); v != "" {
-			encrypt = v
-		}
+		encrypt = encryptInForce(s)
 		m, _ := s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
 		relay = m.Name
 		ipv6, routers, named = ipv6Settings(s), routerSettings(s), recordSettings(s)
