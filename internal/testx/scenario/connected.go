@@ -52,8 +52,8 @@ func (w *World) isInManagedSubnet(o Origin, node int) bool {
 	return network.Docker == Managed && !network.Internal
 }
 
-// overlapsCluster reports whether a source's Docker address is on docker0 and inside the cluster's range. Only the
-// --allow-from of `default` admits such an address.
+// overlapsCluster reports whether a source's Docker address is on docker0 and inside the cluster's range. The isolation
+// takes such an address for a member of `default`, so any other network needs a grant besides its --allow-from.
 func (w *World) overlapsCluster(s Source) bool {
 	onDocker0 := s.Kind == FromGuest || w.Containers[s.Index].Client == DockerPlain
 	return onDocker0 && !w.Nodes[w.NodeOf(s)].MovesDocker0

@@ -139,6 +139,9 @@ func (w *World) consequences(n int) (may []Finding) {
 	if !w.Connected(n) {
 		may = append(may, Finding{Code: "no-leader"})
 	}
+	if len(w.Members(w.IsServer)) >= 3 && len(w.Members(w.IsServer, w.cutOff)) > 0 { // One of three voters is missing.
+		may = append(may, Finding{"quorum", "raft"})
+	}
 	if w.suffers(n, LineDown, BlockUDP) {
 		may = append(may, Finding{Code: "dns-upstream"})
 	}

@@ -77,7 +77,12 @@ func (w *World) permits(p Path, s Settings) Outcome {
 
 // isGranted reports whether the sender is in the path's network, or has a grant for its port.
 func (w *World) isGranted(p Path, s Settings) bool {
-	from, port := w.via(p.From, p.Network, s), fmt.Sprintf("%s/%d", p.Proto, p.Port)
+	return s.grants(w.via(p.From, p.Network, s), p)
+}
+
+// grants reports whether the members of a network may use a path.
+func (s Settings) grants(from int, p Path) bool {
+	port := fmt.Sprintf("%s/%d", p.Proto, p.Port)
 	return from == p.Network || slices.Contains(s.Grants, Grant{from, p.Network, ""}) || slices.Contains(s.Grants, Grant{from, p.Network, port})
 }
 
@@ -133,7 +138,7 @@ func (w *World) permitsOutsider(p Path, s Settings) Outcome {
 	switch {
 	case !admitted, p.IPv6: // IPv6 admits only replies and published ports from outside (ipv6.md).
 		return forbidden
-	case !isMachine && w.overlapsCluster(p.From) && p.Network != 0:
+	case !isMachine && w.overlapsCluster(p.From) && !s.grants(0, p):
 		return forbidden
 	case isMachine && w.entryNode(p) != to: // A tunnel carries only the cluster's own sources.
 		return forbidden
