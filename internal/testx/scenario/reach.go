@@ -140,6 +140,8 @@ func (w *World) permitsOutsider(p Path, s Settings) Outcome {
 		return forbidden
 	case !isMachine && w.overlapsCluster(p.From) && !s.grants(0, p):
 		return forbidden
+	case !isMachine && from == to && w.inManagedNetworks(Source{FromContainer, p.To}): // One host's bridges stay apart, as in Docker.
+		return forbidden
 	case isMachine && w.entryNode(p) != to: // A tunnel carries only the cluster's own sources.
 		return forbidden
 	case w.Nodes[to].Firewall || !isMachine && w.Nodes[from].Firewall: // The firewall needs a rule for this source.
