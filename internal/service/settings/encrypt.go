@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// encryptInForce returns the value of encrypt that the nodes follow. An old store may lack the setting, and its paths
-// are then those of remote.
+// encryptInForce returns the value of encrypt that the nodes follow. If an old store lacks the setting, the nodes choose
+// their paths as with encrypt=remote.
 func encryptInForce(s *ipam.State) string {
 	if reach.DefaultIsDue(s) {
 		return ipam.EncryptAuto
