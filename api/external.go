@@ -29,6 +29,9 @@ type ExternalService struct {
 
 	Address netip.Addr    `json:"address,omitzero"` // the service's lease in Network
 	State   ExternalState `json:"state"`
+	// Readiness is State in the terms that all services share. It is set only in a ServiceList. A service that has only
+	// UDP ports is ready while it is attached.
+	Readiness Readiness `json:"readiness,omitempty"`
 	// Reason explains a State other than ExternalAnswering. For that state, it names the ports that do not answer.
 	Reason string `json:"reason,omitempty"`
 	// ForwardedPorts is filled as in ServiceInstance.

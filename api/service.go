@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // ServiceState is the state of a ServiceInstance.
 type ServiceState string
@@ -40,25 +43,57 @@ const (
 	CopyStray ServiceCopy = "stray"
 )
 
-// ServiceInstance is one container of a compose service.
+// Readiness says that a replica of a service is ready, or gives the one reason why it is not.
+type Readiness string
+
+// The values of Readiness.
+const (
+	ReplicaReady       Readiness = "ready"
+	ReplicaDraining    Readiness = "draining"    // The replica works, but DNS prefers those on nodes that are not drained.
+	ReplicaStarting    Readiness = "starting"    // The container's health check has no result yet.
+	ReplicaUnhealthy   Readiness = "unhealthy"   // The container's health check fails.
+	ReplicaProbeFails  Readiness = "probe-fails" // The probe of stellar.io/ready, or of an external service, fails.
+	ReplicaPaused      Readiness = "paused"
+	ReplicaNotRunning  Readiness = "not-running" // The instance's State has the details.
+	ReplicaFinished    Readiness = "finished"    // The container was a job, and has exited with code 0.
+	ReplicaNoAddress   Readiness = "no-address"  // The replica runs, but is not attached to its Stellar network.
+	ReplicaStray       Readiness = "stray"       // See CopyStray.
+	ReplicaUnreachable Readiness = "unreachable" // The replica's machine does not answer.
+	ReplicaUnknown     Readiness = "unknown"
+)
+
+// Serves reports whether the replica can serve clients.
+func (r Readiness) Serves() bool { return r == ReplicaReady || r == ReplicaDraining }
+
+// ServiceInstance is one replica of a service: a container of a compose service, or one with the label
+// stellar.io/service. Outside a compose project, Project is empty and Service is the label's value.
 //
 // A service may have no known container on its assigned node. The instance is then a placeholder: Container is empty,
 // and State is ServiceAbsent or ServiceUnknown.
 type ServiceInstance struct {
 	Project string `json:"project"`
 	Service string `json:"service"`
-	Node    string `json:"node"`
-	Local   bool   `json:"local,omitempty"` // The instance is on the node that answered the request.
+	// ServiceLabel is the value of the label stellar.io/service. Containers with one value are replicas of one service,
+	// also across compose services and projects.
+	ServiceLabel string `json:"serviceLabel,omitempty"`
+	Node         string `json:"node"`
+	Local        bool   `json:"local,omitempty"` // The instance is on the node that answered the request.
 
 	Name      string `json:"name"`      // the container's name
 	Namespace string `json:"namespace"` // the containerd namespace, which is "moby" for Docker
 	Container string `json:"container"` // the container's ID
 
+	// Address is the running container's address in the first of Networks that it is attached to.
+	Address netip.Addr `json:"address,omitzero"`
+	// Readiness is empty only if the answering agent is of an earlier release. For a container whose State is unknown,
+	// it is the readiness that the container's node has last published.
+	Readiness Readiness `json:"readiness,omitempty"`
+
 	State    ServiceState  `json:"state"`
 	Health   ServiceHealth `json:"health"`
 	ExitCode int           `json:"exitCode"`       // the exit code of the last run; 0 while the container runs
 	Since    time.Time     `json:"since,omitzero"` // when the container last started or exited, if that is known
-	// Reason explains why State or ExitCode is unknown, or why the program crashed.
+	// Reason explains why State or ExitCode is unknown, why the program crashed, or why its probe fails.
 	Reason string      `json:"reason,omitempty"`
 	Copy   ServiceCopy `json:"copy,omitempty"`
 
@@ -79,11 +114,21 @@ type ServiceInstance struct {
 
 	// Problem is the finding that `stellar check` reports for the instance. It is set if the container is crashed,
 	// restarting or unhealthy, or if Copy is CopyStray. It is also set if a project spans several nodes and this
-	// container runs outside Stellar's networks (PlainEngine).
+	// container runs outside Stellar's networks (PlainEngine). These cases apply to compose services. If any service
+	// has no ready replica and none of these problems, one of its instances has the finding service-down.
 	Problem *CheckFinding `json:"problem,omitempty"`
 }
 
-// ServiceList is the state of compose services on all nodes.
+// ServiceName returns the name of the service of which the instance is a replica: its ServiceLabel, or else
+// PROJECT/SERVICE.
+func (s ServiceInstance) ServiceName() string {
+	if s.ServiceLabel != "" {
+		return s.ServiceLabel
+	}
+	return s.Project + "/" + s.Service
+}
+
+// ServiceList is the state of the services on all nodes.
 type ServiceList struct {
 	Items []ServiceInstance `json:"items"` // sorted by project, service, node and name
 	// Silent lists the nodes that did not report their services, because they are unreachable.

@@ -7,7 +7,7 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// SetServices sets the compose services that this fake backend reports, for all projects. Their order is preserved.
+// SetServices sets the services that this fake backend reports. Their order is preserved.
 func (b *Backend) SetServices(list api.ServiceList) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

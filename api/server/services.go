@@ -9,7 +9,7 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Services reports the state of compose services.
+// Services reports the state of services.
 type Services interface {
 	// Services lists the services of a project. An empty project selects all projects.
 	//

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -66,4 +67,18 @@ func addedAttachment(m *stellarv1.AttachmentsAddRequest) api.Attachment {
 
 func checkedAttachment(m *stellarv1.AttachmentsCheckRequest) api.Attachment {
 	return ToAttachment(m.GetAttachment(), m.GetIpamOnly())
+}
+
+// fromComposeInstances and fromLabelledInstances divide a list's items between the response's two fields.
+func fromComposeInstances(items []api.ServiceInstance) []*stellarv1.ServiceInstance {
+	return fromServiceInstances(slices.DeleteFunc(slices.Clone(items), func(s api.ServiceInstance) bool { return s.Project == "" }))
+}
+
+func fromLabelledInstances(items []api.ServiceInstance) []*stellarv1.ServiceInstance {
+	return fromServiceInstances(slices.DeleteFunc(slices.Clone(items), func(s api.ServiceInstance) bool { return s.Project != "" }))
+}
+
+// toAllInstances joins the two fields again. Labelled containers have no project, and so come first.
+func toAllInstances(m *stellarv1.ServicesListResponse) []api.ServiceInstance {
+	return toServiceInstances(slices.Concat(m.GetLabelled(), m.GetItems()))
 }

@@ -377,6 +377,7 @@ func init() {
 		for i := 0; i < len(source.ForwardedPorts); i++ {
 			stellarv1ExternalService.ForwardedPorts[i] = FromPortForward(source.ForwardedPorts[i])
 		}
+		stellarv1ExternalService.Readiness = validText(string(source.Readiness))
 		return &stellarv1ExternalService
 	}
 	FromExternalServiceChange = func(source api.ExternalServiceChange) *v1.ServicesAddExternalResponse {
@@ -809,26 +810,24 @@ func init() {
 	}
 	FromServiceList = func(source api.ServiceList) *v1.ServicesListResponse {
 		var stellarv1ServicesListResponse v1.ServicesListResponse
-		stellarv1ServicesListResponse.Items = make([]*v1.ServiceInstance, len(source.Items))
-		for i := 0; i < len(source.Items); i++ {
-			stellarv1ServicesListResponse.Items[i] = apiServiceInstanceToPStellarv1ServiceInstance(source.Items[i])
-		}
+		stellarv1ServicesListResponse.Items = fromComposeInstances(source.Items)
 		stellarv1ServicesListResponse.Silent = make([]*v1.SilentNode, len(source.Silent))
-		for j := 0; j < len(source.Silent); j++ {
-			stellarv1ServicesListResponse.Silent[j] = FromSilent(source.Silent[j])
+		for i := 0; i < len(source.Silent); i++ {
+			stellarv1ServicesListResponse.Silent[i] = FromSilent(source.Silent[i])
 		}
 		stellarv1ServicesListResponse.External = make([]*v1.ExternalService, len(source.External))
-		for k := 0; k < len(source.External); k++ {
-			stellarv1ServicesListResponse.External[k] = FromExternalService(source.External[k])
+		for j := 0; j < len(source.External); j++ {
+			stellarv1ServicesListResponse.External[j] = FromExternalService(source.External[j])
 		}
 		stellarv1ServicesListResponse.DockerContainers = make([]*v1.ContainerNetworks, len(source.DockerContainers))
-		for l := 0; l < len(source.DockerContainers); l++ {
-			stellarv1ServicesListResponse.DockerContainers[l] = apiContainerNetworksToPStellarv1ContainerNetworks(source.DockerContainers[l])
+		for k := 0; k < len(source.DockerContainers); k++ {
+			stellarv1ServicesListResponse.DockerContainers[k] = apiContainerNetworksToPStellarv1ContainerNetworks(source.DockerContainers[k])
 		}
 		stellarv1ServicesListResponse.DockerNetworks = make([]*v1.DockerNetworkName, len(source.DockerNetworks))
-		for m := 0; m < len(source.DockerNetworks); m++ {
-			stellarv1ServicesListResponse.DockerNetworks[m] = apiDockerNetworkNameToPStellarv1DockerNetworkName(source.DockerNetworks[m])
+		for l := 0; l < len(source.DockerNetworks); l++ {
+			stellarv1ServicesListResponse.DockerNetworks[l] = apiDockerNetworkNameToPStellarv1DockerNetworkName(source.DockerNetworks[l])
 		}
+		stellarv1ServicesListResponse.Labelled = fromLabelledInstances(source.Items)
 		return &stellarv1ServicesListResponse
 	}
 	FromSetting = func(source api.Setting) *v1.Setting {
@@ -1396,6 +1395,7 @@ func init() {
 			apiExternalService.Ports = emptyIfNil((*source).Ports)
 			apiExternalService.Address = decodeAddr((*source).Address)
 			apiExternalService.State = api.ExternalState(validText((*source).State))
+			apiExternalService.Readiness = api.Readiness(validText((*source).Readiness))
 			apiExternalService.Reason = validText((*source).Reason)
 			apiExternalService.ForwardedPorts = make([]api.PortForward, len((*source).ForwardedPorts))
 			for i := 0; i < len((*source).ForwardedPorts); i++ {
@@ -1902,25 +1902,22 @@ func init() {
 	ToServiceList = func(source *v1.ServicesListResponse) api.ServiceList {
 		var apiServiceList api.ServiceList
 		if source != nil {
-			apiServiceList.Items = make([]api.ServiceInstance, len((*source).Items))
-			for i := 0; i < len((*source).Items); i++ {
-				apiServiceList.Items[i] = toServiceInstance((*source).Items[i])
-			}
+			apiServiceList.Items = toAllInstances(source)
 			apiServiceList.Silent = make([]api.SilentNode, len((*source).Silent))
-			for j := 0; j < len((*source).Silent); j++ {
-				apiServiceList.Silent[j] = ToSilent((*source).Silent[j])
+			for i := 0; i < len((*source).Silent); i++ {
+				apiServiceList.Silent[i] = ToSilent((*source).Silent[i])
 			}
 			apiServiceList.DockerContainers = make([]api.ContainerNetworks, len((*source).DockerContainers))
-			for k := 0; k < len((*source).DockerContainers); k++ {
-				apiServiceList.DockerContainers[k] = toContainerNetworks((*source).DockerContainers[k])
+			for j := 0; j < len((*source).DockerContainers); j++ {
+				apiServiceList.DockerContainers[j] = toContainerNetworks((*source).DockerContainers[j])
 			}
 			apiServiceList.DockerNetworks = make([]api.DockerNetworkName, len((*source).DockerNetworks))
-			for l := 0; l < len((*source).DockerNetworks); l++ {
-				apiServiceList.DockerNetworks[l] = pStellarv1DockerNetworkNameToApiDockerNetworkName((*source).DockerNetworks[l])
+			for k := 0; k < len((*source).DockerNetworks); k++ {
+				apiServiceList.DockerNetworks[k] = pStellarv1DockerNetworkNameToApiDockerNetworkName((*source).DockerNetworks[k])
 			}
 			apiServiceList.External = make([]api.ExternalService, len((*source).External))
-			for m := 0; m < len((*source).External); m++ {
-				apiServiceList.External[m] = ToExternalService((*source).External[m])
+			for l := 0; l < len((*source).External); l++ {
+				apiServiceList.External[l] = ToExternalService((*source).External[l])
 			}
 		}
 		return apiServiceList
@@ -2181,6 +2178,14 @@ func init() {
 		stellarv1PublicPort.HidesClients = source.HidesClients
 		return &stellarv1PublicPort
 	}
+	fromServiceInstances = func(source []api.ServiceInstance) []*v1.ServiceInstance {
+		var pStellarv1ServiceInstanceList []*v1.ServiceInstance
+		pStellarv1ServiceInstanceList = make([]*v1.ServiceInstance, len(source))
+		for i := 0; i < len(source); i++ {
+			pStellarv1ServiceInstanceList[i] = apiServiceInstanceToPStellarv1ServiceInstance(source[i])
+		}
+		return pStellarv1ServiceInstanceList
+	}
 	fromTraceProbe = func(source *api.TraceProbe) *v1.TraceProbe {
 		var pStellarv1TraceProbe *v1.TraceProbe
 		if source != nil {
@@ -2298,11 +2303,14 @@ func init() {
 		if source != nil {
 			apiServiceInstance.Project = validText((*source).Project)
 			apiServiceInstance.Service = validText((*source).Service)
+			apiServiceInstance.ServiceLabel = validText((*source).ServiceLabel)
 			apiServiceInstance.Node = validText((*source).Node)
 			apiServiceInstance.Local = (*source).Local
 			apiServiceInstance.Name = validText((*source).Name)
 			apiServiceInstance.Namespace = validText((*source).Namespace)
 			apiServiceInstance.Container = validText((*source).Container)
+			apiServiceInstance.Address = decodeAddr((*source).Address)
+			apiServiceInstance.Readiness = api.Readiness(validText((*source).Readiness))
 			apiServiceInstance.State = api.ServiceState(validText((*source).State))
 			apiServiceInstance.Health = api.ServiceHealth(validText((*source).Health))
 			apiServiceInstance.ExitCode = decodeInt32((*source).ExitCode)
@@ -2324,6 +2332,14 @@ func init() {
 			apiServiceInstance.Problem = pStellarv1CheckFindingToPApiCheckFinding((*source).Problem)
 		}
 		return apiServiceInstance
+	}
+	toServiceInstances = func(source []*v1.ServiceInstance) []api.ServiceInstance {
+		var apiServiceInstanceList []api.ServiceInstance
+		apiServiceInstanceList = make([]api.ServiceInstance, len(source))
+		for i := 0; i < len(source); i++ {
+			apiServiceInstanceList[i] = toServiceInstance(source[i])
+		}
+		return apiServiceInstanceList
 	}
 	toTraceProbe = func(source *v1.TraceProbe) *api.TraceProbe {
 		var pApiTraceProbe *api.TraceProbe
@@ -2595,6 +2611,9 @@ func apiServiceInstanceToPStellarv1ServiceInstance(source api.ServiceInstance) *
 	}
 	stellarv1ServiceInstance.Problem = pApiCheckFindingToPStellarv1CheckFinding(source.Problem)
 	stellarv1ServiceInstance.Stateless = source.Stateless
+	stellarv1ServiceInstance.ServiceLabel = validText(source.ServiceLabel)
+	stellarv1ServiceInstance.Address = encodeAddr(source.Address)
+	stellarv1ServiceInstance.Readiness = validText(string(source.Readiness))
 	return &stellarv1ServiceInstance
 }
 func apiTraceCauseToPStellarv1TraceCause(source api.TraceCause) *v1.TraceCause {
@@ -2747,6 +2766,7 @@ func pApiExternalServiceToPStellarv1ExternalService(source *api.ExternalService)
 		for i := 0; i < len((*source).ForwardedPorts); i++ {
 			stellarv1ExternalService.ForwardedPorts[i] = FromPortForward((*source).ForwardedPorts[i])
 		}
+		stellarv1ExternalService.Readiness = validText(string((*source).Readiness))
 		pStellarv1ExternalService = &stellarv1ExternalService
 	}
 	return pStellarv1ExternalService

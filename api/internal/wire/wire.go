@@ -208,8 +208,13 @@ var (
 	//goverter:map Middlewares | emptyIfNil
 	toProxyRoute func(*stellarv1.ProxyRoute) api.ProxyRoute
 
+	//goverter:map Items | fromComposeInstances
+	//goverter:map Items Labelled | fromLabelledInstances
 	FromServiceList func(api.ServiceList) *stellarv1.ServicesListResponse
-	ToServiceList   func(*stellarv1.ServicesListResponse) api.ServiceList
+	//goverter:map . Items | toAllInstances
+	ToServiceList        func(*stellarv1.ServicesListResponse) api.ServiceList
+	fromServiceInstances func([]api.ServiceInstance) []*stellarv1.ServiceInstance
+	toServiceInstances   func([]*stellarv1.ServiceInstance) []api.ServiceInstance
 	//goverter:map Networks | emptyIfNil
 	//goverter:map ExposedPorts | emptyIfNil
 	toServiceInstance func(*stellarv1.ServiceInstance) api.ServiceInstance

@@ -172,3 +172,16 @@ func TestBytesThatAreNoTextDoNotBreakTheMessage(t *testing.T) {
 		t.Errorf("reason = %q, want %q", got, want)
 	}
 }
+
+// An earlier release reads only the field items, and would take a labelled container for a compose service.
+func TestLabelledServicesHaveTheirOwnField(t *testing.T) {
+	t.Parallel()
+	want := []api.ServiceInstance{{Service: "db", ServiceLabel: "db"}, {Project: "shop", Service: "pg", ServiceLabel: "db"}}
+	m := FromServiceList(api.ServiceList{Items: want})
+	if len(m.GetItems()) != 1 || m.GetItems()[0].GetProject() != "shop" {
+		t.Errorf("items: %v, want only the compose service", m.GetItems())
+	}
+	if diff := cmp.Diff(want, ToServiceList(m).Items, cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}

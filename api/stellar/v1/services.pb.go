@@ -69,7 +69,8 @@ func (x *ServicesListRequest) GetProject() string {
 
 type ServicesListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Items []*ServiceInstance     `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
+	// The containers of compose services.
+	Items []*ServiceInstance `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
 	// The nodes that are unreachable. Their services have the state unknown.
 	Silent []*SilentNode `protobuf:"bytes,2,rep,name=silent,proto3" json:"silent,omitempty"`
 	// Only if the request names no project.
@@ -77,8 +78,11 @@ type ServicesListResponse struct {
 	// Docker's containers with their networks, and those of nerdctl that share a network namespace.
 	DockerContainers []*ContainerNetworks `protobuf:"bytes,4,rep,name=docker_containers,json=dockerContainers,proto3" json:"docker_containers,omitempty"`
 	DockerNetworks   []*DockerNetworkName `protobuf:"bytes,5,rep,name=docker_networks,json=dockerNetworks,proto3" json:"docker_networks,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The containers with the label stellar.io/service outside compose projects, if the request names no project. They
+	// are not in items, because earlier releases take each item for a compose service.
+	Labelled      []*ServiceInstance `protobuf:"bytes,6,rep,name=labelled,proto3" json:"labelled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ServicesListResponse) Reset() {
@@ -142,6 +146,13 @@ func (x *ServicesListResponse) GetDockerContainers() []*ContainerNetworks {
 func (x *ServicesListResponse) GetDockerNetworks() []*DockerNetworkName {
 	if x != nil {
 		return x.DockerNetworks
+	}
+	return nil
+}
+
+func (x *ServicesListResponse) GetLabelled() []*ServiceInstance {
+	if x != nil {
+		return x.Labelled
 	}
 	return nil
 }
@@ -609,8 +620,10 @@ type ExternalService struct {
 	// Why the state is not answering.
 	Reason         string         `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
 	ForwardedPorts []*PortForward `protobuf:"bytes,10,rep,name=forwarded_ports,json=forwardedPorts,proto3" json:"forwarded_ports,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// As in ServiceInstance; set only in a list.
+	Readiness     string `protobuf:"bytes,11,opt,name=readiness,proto3" json:"readiness,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExternalService) Reset() {
@@ -713,6 +726,13 @@ func (x *ExternalService) GetForwardedPorts() []*PortForward {
 	return nil
 }
 
+func (x *ExternalService) GetReadiness() string {
+	if x != nil {
+		return x.Readiness
+	}
+	return ""
+}
+
 // ServiceInstance is one container of a service, or a service without a known container on its node.
 type ServiceInstance struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -731,7 +751,7 @@ type ServiceInstance struct {
 	ExitCode int32  `protobuf:"varint,10,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
 	// When the container last started or exited.
 	Since *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=since,proto3" json:"since,omitempty"`
-	// Why the state or the exit code is unknown, or what has ended a crashed program.
+	// Why the state or the exit code is unknown, what has ended a crashed program, or why its probe fails.
 	Reason string `protobuf:"bytes,12,opt,name=reason,proto3" json:"reason,omitempty"`
 	// replica or stray if the service is not recorded for this node.
 	Copy     string   `protobuf:"bytes,13,opt,name=copy,proto3" json:"copy,omitempty"`
@@ -741,10 +761,17 @@ type ServiceInstance struct {
 	ExposedPorts   []string         `protobuf:"bytes,16,rep,name=exposed_ports,json=exposedPorts,proto3" json:"exposed_ports,omitempty"`
 	PublishedPorts []*PublishedPort `protobuf:"bytes,17,rep,name=published_ports,json=publishedPorts,proto3" json:"published_ports,omitempty"`
 	ForwardedPorts []*PortForward   `protobuf:"bytes,18,rep,name=forwarded_ports,json=forwardedPorts,proto3" json:"forwarded_ports,omitempty"`
-	// Set for a crashed, restarting, unhealthy or stray instance.
+	// Set for a crashed, restarting, unhealthy or stray instance, and for one instance of a service without a ready replica.
 	Problem *CheckFinding `protobuf:"bytes,19,opt,name=problem,proto3" json:"problem,omitempty"`
 	// The container is known to have no mount that keeps data.
-	Stateless     bool `protobuf:"varint,20,opt,name=stateless,proto3" json:"stateless,omitempty"`
+	Stateless bool `protobuf:"varint,20,opt,name=stateless,proto3" json:"stateless,omitempty"`
+	// The value of the label stellar.io/service.
+	ServiceLabel string `protobuf:"bytes,21,opt,name=service_label,json=serviceLabel,proto3" json:"service_label,omitempty"`
+	// The running container's address in the first of its networks that it is attached to.
+	Address string `protobuf:"bytes,22,opt,name=address,proto3" json:"address,omitempty"`
+	// ready, or why not: draining, starting, unhealthy, probe-fails, paused, not-running, finished, no-address, stray,
+	// unreachable or unknown. Empty from earlier releases.
+	Readiness     string `protobuf:"bytes,23,opt,name=readiness,proto3" json:"readiness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -919,6 +946,27 @@ func (x *ServiceInstance) GetStateless() bool {
 	return false
 }
 
+func (x *ServiceInstance) GetServiceLabel() string {
+	if x != nil {
+		return x.ServiceLabel
+	}
+	return ""
+}
+
+func (x *ServiceInstance) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *ServiceInstance) GetReadiness() string {
+	if x != nil {
+		return x.Readiness
+	}
+	return ""
+}
+
 var File_stellar_v1_services_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_services_proto_rawDesc = "" +
@@ -926,13 +974,14 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\x19stellar/v1/services.proto\x12\n" +
 	"stellar.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16stellar/v1/check.proto\x1a\x1astellar/v1/endpoints.proto\x1a\x16stellar/v1/ports.proto\"/\n" +
 	"\x13ServicesListRequest\x12\x18\n" +
-	"\aproject\x18\x01 \x01(\tR\aproject\"\xc6\x02\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\"\xff\x02\n" +
 	"\x14ServicesListResponse\x121\n" +
 	"\x05items\x18\x01 \x03(\v2\x1b.stellar.v1.ServiceInstanceR\x05items\x12.\n" +
 	"\x06silent\x18\x02 \x03(\v2\x16.stellar.v1.SilentNodeR\x06silent\x127\n" +
 	"\bexternal\x18\x03 \x03(\v2\x1b.stellar.v1.ExternalServiceR\bexternal\x12J\n" +
 	"\x11docker_containers\x18\x04 \x03(\v2\x1d.stellar.v1.ContainerNetworksR\x10dockerContainers\x12F\n" +
-	"\x0fdocker_networks\x18\x05 \x03(\v2\x1d.stellar.v1.DockerNetworkNameR\x0edockerNetworks\"U\n" +
+	"\x0fdocker_networks\x18\x05 \x03(\v2\x1d.stellar.v1.DockerNetworkNameR\x0edockerNetworks\x127\n" +
+	"\blabelled\x18\x06 \x03(\v2\x1b.stellar.v1.ServiceInstanceR\blabelled\"U\n" +
 	"\x11DockerNetworkName\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x12\n" +
@@ -966,7 +1015,7 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"W\n" +
 	"\x1eServicesRemoveExternalResponse\x125\n" +
-	"\aservice\x18\x01 \x01(\v2\x1b.stellar.v1.ExternalServiceR\aservice\"\xa1\x02\n" +
+	"\aservice\x18\x01 \x01(\v2\x1b.stellar.v1.ExternalServiceR\aservice\"\xbf\x02\n" +
 	"\x0fExternalService\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -978,7 +1027,8 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\x05state\x18\b \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\t \x01(\tR\x06reason\x12@\n" +
 	"\x0fforwarded_ports\x18\n" +
-	" \x03(\v2\x17.stellar.v1.PortForwardR\x0eforwardedPorts\"\xa4\x05\n" +
+	" \x03(\v2\x17.stellar.v1.PortForwardR\x0eforwardedPorts\x12\x1c\n" +
+	"\treadiness\x18\v \x01(\tR\treadiness\"\x81\x06\n" +
 	"\x0fServiceInstance\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
@@ -1000,7 +1050,10 @@ const file_stellar_v1_services_proto_rawDesc = "" +
 	"\x0fpublished_ports\x18\x11 \x03(\v2\x19.stellar.v1.PublishedPortR\x0epublishedPorts\x12@\n" +
 	"\x0fforwarded_ports\x18\x12 \x03(\v2\x17.stellar.v1.PortForwardR\x0eforwardedPorts\x122\n" +
 	"\aproblem\x18\x13 \x01(\v2\x18.stellar.v1.CheckFindingR\aproblem\x12\x1c\n" +
-	"\tstateless\x18\x14 \x01(\bR\tstateless2\x9e\x02\n" +
+	"\tstateless\x18\x14 \x01(\bR\tstateless\x12#\n" +
+	"\rservice_label\x18\x15 \x01(\tR\fserviceLabel\x12\x18\n" +
+	"\aaddress\x18\x16 \x01(\tR\aaddress\x12\x1c\n" +
+	"\treadiness\x18\x17 \x01(\tR\treadiness2\x9e\x02\n" +
 	"\bServices\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.ServicesListRequest\x1a .stellar.v1.ServicesListResponse\x12^\n" +
 	"\vAddExternal\x12&.stellar.v1.ServicesAddExternalRequest\x1a'.stellar.v1.ServicesAddExternalResponse\x12g\n" +
@@ -1042,25 +1095,26 @@ var file_stellar_v1_services_proto_depIdxs = []int32{
 	8,  // 2: stellar.v1.ServicesListResponse.external:type_name -> stellar.v1.ExternalService
 	3,  // 3: stellar.v1.ServicesListResponse.docker_containers:type_name -> stellar.v1.ContainerNetworks
 	2,  // 4: stellar.v1.ServicesListResponse.docker_networks:type_name -> stellar.v1.DockerNetworkName
-	8,  // 5: stellar.v1.ServicesAddExternalResponse.service:type_name -> stellar.v1.ExternalService
-	8,  // 6: stellar.v1.ServicesAddExternalResponse.replaced:type_name -> stellar.v1.ExternalService
-	8,  // 7: stellar.v1.ServicesRemoveExternalResponse.service:type_name -> stellar.v1.ExternalService
-	11, // 8: stellar.v1.ExternalService.forwarded_ports:type_name -> stellar.v1.PortForward
-	12, // 9: stellar.v1.ServiceInstance.since:type_name -> google.protobuf.Timestamp
-	13, // 10: stellar.v1.ServiceInstance.published_ports:type_name -> stellar.v1.PublishedPort
-	11, // 11: stellar.v1.ServiceInstance.forwarded_ports:type_name -> stellar.v1.PortForward
-	14, // 12: stellar.v1.ServiceInstance.problem:type_name -> stellar.v1.CheckFinding
-	0,  // 13: stellar.v1.Services.List:input_type -> stellar.v1.ServicesListRequest
-	4,  // 14: stellar.v1.Services.AddExternal:input_type -> stellar.v1.ServicesAddExternalRequest
-	6,  // 15: stellar.v1.Services.RemoveExternal:input_type -> stellar.v1.ServicesRemoveExternalRequest
-	1,  // 16: stellar.v1.Services.List:output_type -> stellar.v1.ServicesListResponse
-	5,  // 17: stellar.v1.Services.AddExternal:output_type -> stellar.v1.ServicesAddExternalResponse
-	7,  // 18: stellar.v1.Services.RemoveExternal:output_type -> stellar.v1.ServicesRemoveExternalResponse
-	16, // [16:19] is the sub-list for method output_type
-	13, // [13:16] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	9,  // 5: stellar.v1.ServicesListResponse.labelled:type_name -> stellar.v1.ServiceInstance
+	8,  // 6: stellar.v1.ServicesAddExternalResponse.service:type_name -> stellar.v1.ExternalService
+	8,  // 7: stellar.v1.ServicesAddExternalResponse.replaced:type_name -> stellar.v1.ExternalService
+	8,  // 8: stellar.v1.ServicesRemoveExternalResponse.service:type_name -> stellar.v1.ExternalService
+	11, // 9: stellar.v1.ExternalService.forwarded_ports:type_name -> stellar.v1.PortForward
+	12, // 10: stellar.v1.ServiceInstance.since:type_name -> google.protobuf.Timestamp
+	13, // 11: stellar.v1.ServiceInstance.published_ports:type_name -> stellar.v1.PublishedPort
+	11, // 12: stellar.v1.ServiceInstance.forwarded_ports:type_name -> stellar.v1.PortForward
+	14, // 13: stellar.v1.ServiceInstance.problem:type_name -> stellar.v1.CheckFinding
+	0,  // 14: stellar.v1.Services.List:input_type -> stellar.v1.ServicesListRequest
+	4,  // 15: stellar.v1.Services.AddExternal:input_type -> stellar.v1.ServicesAddExternalRequest
+	6,  // 16: stellar.v1.Services.RemoveExternal:input_type -> stellar.v1.ServicesRemoveExternalRequest
+	1,  // 17: stellar.v1.Services.List:output_type -> stellar.v1.ServicesListResponse
+	5,  // 18: stellar.v1.Services.AddExternal:output_type -> stellar.v1.ServicesAddExternalResponse
+	7,  // 19: stellar.v1.Services.RemoveExternal:output_type -> stellar.v1.ServicesRemoveExternalResponse
+	17, // [17:20] is the sub-list for method output_type
+	14, // [14:17] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_services_proto_init() }

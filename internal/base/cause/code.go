@@ -80,6 +80,7 @@ const (
 	ComposeSplit       = "compose-split"
 	ServiceCopies      = "service-copies"
 	ServiceCrashed     = "service-crashed"
+	ServiceDown        = "service-down"
 	ServiceRestarting  = "service-restarting"
 	ServiceUnhealthy   = "service-unhealthy"
 	ServiceStopped     = "service-stopped"

@@ -75,6 +75,7 @@ var Kinds = []Kind{
 	{Code: ServiceCrashed},
 	{Code: ServiceRestarting},
 	{Code: ServiceUnhealthy},
+	{Code: ServiceDown},
 
 	// Exits.
 	{Code: ExitBypassed},
