@@ -17,9 +17,18 @@ unset STELLAR_TEST_FAILURES STELLAR_TEST_SKIPS
 
 summarize() { gotestsum --format pkgname "$@" --raw-command -- cat "$events" || true; }
 
-# describe_failures prints the name and the first lines of each test that failed or was skipped.
+# summarize_errors is summarize without what the tests only logged.
+summarize_errors() {
+  gotestsum --format pkgname --hide-summary skipped --raw-command -- \
+    grep -aE '"Action":"(run|pass|fail|skip)"|"OutputType":"error' "$events" || true
+}
+
+# describe_failures prints the first lines of each failed test's errors, and of each skip, data race and panic.
 describe_failures() {
-  summarize | grep -aE -A4 '^(=== (FAIL|SKIP)|WARNING: DATA RACE)' | cut -c1-300 | head -n 60 || true
+  {
+    summarize_errors | grep -aE -A8 '^=== FAIL'
+    summarize | grep -aE -A4 '^(=== SKIP|WARNING: DATA RACE|panic:)'
+  } | cut -c1-400 | head -n 80 || true
 }
 
 # describe_skips prints a line for each skipped test, with the last message that it logged.
