@@ -179,12 +179,21 @@ func (o *observation) addressOf(of scenario.Source, at scenario.Address, network
 	return o.hostAddress(of.Index, at, ipv6)
 }
 
-// originAddresses returns the addresses that agree with an origin. Only a gateway has several.
+// originAddresses returns the addresses that agree with an origin.
 func (o *observation) originAddresses(origin scenario.Origin, ipv6 bool) []netip.Addr {
-	if origin.At != scenario.AtGateway {
+	node := origin.Of.Index
+	switch origin.At {
+	case scenario.AtGateway:
+		return o.gateways(node, ipv6)
+	case scenario.AtAny:
+		return append(o.gateways(node, ipv6), o.hostAddress(node, scenario.AtLAN, ipv6), o.hostAddress(node, scenario.AtSecondLink, ipv6))
+	default:
 		return []netip.Addr{o.addressOf(origin.Of, origin.At, origin.Network, ipv6)}
 	}
-	node := origin.Of.Index
+}
+
+// gateways returns the addresses that a node has as the next hop of containers.
+func (o *observation) gateways(node int, ipv6 bool) []netip.Addr {
 	gateways := []netip.Addr{o.hostAddress(node, scenario.AtCluster, ipv6)}
 	if ipv6 {
 		return gateways

@@ -43,6 +43,7 @@ const (
 	AtLinkLocal  Address = "link-local gateway" // 169.254.1.1
 	AtBridge     Address = "Docker bridge"      // the gateway of a Docker network; network 0 stands for docker0
 	AtGateway    Address = "gateway"            // any of the last three; only an Origin has it
+	AtAny        Address = "any address"        // a gateway, or the address of an uplink; only an Origin has it
 	AtTransit    Address = "transit address"    // only an Origin has it
 )
 

@@ -20,12 +20,16 @@ func (w *World) inProgram(p Path, origin Origin) Outcome {
 // permitsPublished applies "Which port leads where" in ports.md to a client that reaches the node from origin.
 func (w *World) permitsPublished(p Path, origin Origin) Outcome {
 	c := w.Containers[p.To]
+	dockerMasquerades := origin.At == AtDocker || !p.IPv6 && w.isInManagedSubnet(origin, c.Node)
+	targetIsRouted := w.Nodes[c.Node].Mode == "routed" || w.primary(p.To) != 0
 	switch {
 	case !w.portAdmits(p, c.Publish, origin), p.At == AtLoopback && p.IPv6: // Linux forwards nothing from ::1.
 		return forbidden
 	case origin.At == AtDocker && w.internal(p.From): // Docker's isolation rules decide.
 		return unspecified
-	case origin.At == AtDocker, p.At == AtLoopback, !p.IPv6 && w.isInManagedSubnet(origin, c.Node): // Docker masquerades its subnets.
+	case dockerMasquerades && targetIsRouted: // The target's host interface has no address, so Linux takes another one's.
+		return seenAs(nodeAddress(c.Node, AtAny))
+	case dockerMasquerades, p.At == AtLoopback:
 		return seenAs(nodeAddress(c.Node, AtGateway))
 	}
 	return seenAs(origin)
