@@ -44,7 +44,8 @@ func (c *comparison) run(held []holder.Lease, replica map[netip.Addr]ipam.Lease,
 			c.problem("leaked", h.Addr, h.Owner, true, fmt.Sprintf("leased to %s, which does not exist", h.Owner))
 		case up && link != h.Owner:
 			c.problem("doubled", h.Addr, h.Owner, false, fmt.Sprintf("leased to %s, but used by %s", h.Owner, link))
-		case !replicated && !h.Provisional:
+		case h.Provisional: // The replicated state cannot know the lease yet, and may still have its predecessor.
+		case !replicated:
 			c.problem("unreplicated", h.Addr, h.Owner, false, "in the journal, not in the replicated state")
 		case replicated && l.State != ipam.Cooling && l.Owner != h.Owner:
 			c.problem("disputed", h.Addr, h.Owner, false, fmt.Sprintf("the replicated state says %s", l.Owner))

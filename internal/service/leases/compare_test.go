@@ -48,6 +48,7 @@ func TestComparison(t *testing.T) {
 		{"record deleted, still carried", held(a), replicated(a, ipam.Attached), links(a), false, nil, nil},
 		{"cooling", nil, replicated(a, ipam.Cooling), nil, false, nil, nil},
 		{"provisional", []holder.Lease{{Addr: ip, Owner: a, Provisional: true}}, nil, links(a), true, nil, nil},
+		{"provisional successor", []holder.Lease{{Addr: ip, Owner: b, Provisional: true}}, replicated(a, ipam.Attached), links(b), true, nil, nil},
 		{"release not replicated yet", held(b), replicated(a, ipam.Cooling), nil, true, nil, nil},
 		{"leaked", held(a), replicated(a, ipam.Bound), nil, false, nil, []finding{{"leaked", true}}},
 		{"carried by another", held(a), replicated(a, ipam.Attached), links(b), true, nil, []finding{{"doubled", false}}},
