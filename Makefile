@@ -219,7 +219,10 @@ SLOW_FILES = $(filter-out integration/%,$(call tagged,faults || release) $(call 
 RACE_FLAGS := -race -gcflags=all=-dwarf=false $(foreach prefix,github.com golang.org google.golang.org $(MODULE),'-gcflags=$(prefix)/...=-dwarf=false -l')
 
 # The programs that tests build have no cgo, so they share the build cache with the other targets.
-.PHONY: race-packages slow-packages
+.PHONY: race-compile race-packages slow-packages
+# CI fills the build cache for race-packages in the background. This links nothing, and runs no test.
+race-compile:
+	@GOGC=400 CGO_ENABLED=1 $(GO) list -export -test $(RACE_FLAGS) $(RACE_PACKAGES) >/dev/null
 race-packages:
 	@CGO_ENABLED=1 $(TEST_PACKAGES) -count 1 $(RACE_FLAGS) -exec 'env CGO_ENABLED=0' $(call longest_first,$(RACE_PACKAGES))
 slow-packages:
