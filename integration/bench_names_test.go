@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/dns/zone"
@@ -133,7 +134,7 @@ func fillZone(b *testing.B, n *node, gateway, client netip.Addr) *namedZone {
 	subnet := netip.PrefixFrom(client, 22).Masked()
 	z.own = feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Node: manyID(0), View: z.view, // it proposes nothing: the state lacks the node's leases
-		Endpoints: func() ([]netip.Prefix, []feeder.Endpoint) { return []netip.Prefix{subnet}, nil },
+		Endpoints: func() ([]netip.Prefix, []directory.Lease) { return []netip.Prefix{subnet}, nil },
 	})
 	z.feeder = feeder.NewFeeder(feeder.FeederConfig{
 		Node: manyID(0), Own: z.own,

@@ -182,7 +182,7 @@ func (b *Backend) connectivityNode(p *parts) api.ConnectivityNode {
 // lendable returns up to limit running endpoints of a network: those with the lowest addresses among those whose
 // namespaces can be entered. In the default network they have the default route, for the test of the way out.
 func (p *parts) lendable(ctx context.Context, network string, limit int) []api.ConnectivityEndpoint {
-	list := p.Agent.Endpoints()
+	list := p.Directory.Endpoints()
 	slices.SortFunc(list, func(a, b agent.Endpoint) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Key.String(), b.Key.String()))
 	})

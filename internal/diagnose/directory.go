@@ -119,7 +119,7 @@ func (b *Backend) names(p *parts, onlyHere bool) directory {
 			}
 		}
 	})
-	for _, e := range p.Agent.Endpoints() {
+	for _, e := range p.Directory.Endpoints() {
 		at := place{
 			node: b.id.ID, ref: api.EndpointRef{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname}, address: e.Address, name: e.Key.String(), called: e.Name,
 			dnsNames: dnsNames(ipam.Lease{Owner: ipam.Owner{ID: e.Key.ID}, Hostname: e.Hostname, Subnet: ipam.SubnetKey{Network: e.Network}}, e.Names),

@@ -24,7 +24,7 @@ import (
 // containers is empty, and a separate finding reports the failure.
 func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.Endpoint) check.Docker {
 	cfg, networks := b.cfg.Containerd, p.Networks.Subnets()
-	facts := check.Docker{Ignored: slices.Contains(cfg.IgnoreNamespaces, dockerstate.Namespace), Blocked: b.blockedDockerPorts(ctx)}
+	facts := check.Docker{Ignored: slices.Contains(cfg.IgnoreNamespaces, dockerstate.Namespace), Blocked: b.blockedDockerPorts(ctx, p)}
 	facts.Renumberings, facts.WithoutDaemon = b.dockerRenumberings(ctx), b.node.DockerNetworksWithoutDaemon()
 	var relayed []agent.Endpoint
 	for _, e := range endpoints {
@@ -114,7 +114,7 @@ func needsConnecting(name string, all []api.DockerNetwork) bool {
 // openDockerNetworks returns a note for each network that is open to the LAN and has Docker containers on this node.
 func openDockerNetworks(p *parts) (notes []string) {
 	var names []string
-	for _, e := range p.Agent.Endpoints() {
+	for _, e := range p.Directory.Endpoints() {
 		if dockerstate.PlainNamespace(e.Owner.Namespace) == dockerstate.Namespace {
 			names = append(names, e.Network)
 		}

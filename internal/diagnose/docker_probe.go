@@ -14,28 +14,31 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
 // blockedDockerPorts returns the ports that Docker could not publish because Stellar listens on them.
-func (b *Backend) blockedDockerPorts(ctx context.Context) (blocked []check.BlockedPort) {
-	docker := dockerstate.NewAPI(b.cfg.Docker.Address)
-	if docker.DaemonPID() == "" {
-		return nil
-	}
+func (b *Backend) blockedDockerPorts(ctx context.Context, p *parts) (blocked []check.BlockedPort) {
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
 	tunnel := cmp.Or(b.cfg.Tunnel.Port, b.cfg.ListenPort()) // Kernel WireGuard has no process, so match it by port.
-	for name, ports := range docker.RefusedPorts(ctx) {
+	containers, _ := p.Directory.DockerContainers(ctx)      // none after an error
+	for _, c := range containers {
+		if !c.IsStopped() {
+			continue
+		}
+		inspected, _ := p.Directory.Inspect(ctx, c.ID)
+		if !strings.Contains(inspected.State.Error, "address already in use") {
+			continue
+		}
 		var table publish.Table[string]
-		table.Set(name, ports)
+		table.Set(c.Name, inspected.RequestedPorts())
 		for l, err := range procfs.Listeners(&table, nil) {
 			isKernelTunnel := l.Program == "" && l.Protocol == unix.IPPROTO_UDP && l.HostPort == tunnel
 			isStellars := strings.HasPrefix(l.Program, "stellar") || isKernelTunnel
 			if err == nil && isStellars {
-				blocked = append(blocked, check.BlockedPort{Name: labels.Printable(name), Port: l.HostPort, Program: cmp.Or(l.Program, "Stellar's tunnel")})
+				blocked = append(blocked, check.BlockedPort{Name: labels.Printable(c.Name), Port: l.HostPort, Program: cmp.Or(l.Program, "Stellar's tunnel")})
 			}
 		}
 	}

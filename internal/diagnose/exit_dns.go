@@ -45,7 +45,7 @@ func (b *Backend) checkExitDNS(ctx context.Context, p *parts, state exits.State,
 
 // probeResolvers resolves a public name as a container does. It blames the exit only for resolvers that answer the host.
 func (b *Backend) probeResolvers(ctx context.Context, p *parts, state exits.State, m exitMember) (cause.Finding, error) {
-	servers, upstreams, readErr := b.resolversOf(ctx, m)
+	servers, upstreams, readErr := resolversOf(ctx, p, m)
 	ns, err := p.openNamespace(m.endpoint)
 	if err != nil {
 		return cause.Finding{}, nil // The container has ended.
@@ -66,17 +66,17 @@ func (b *Backend) probeResolvers(ctx context.Context, p *parts, state exits.Stat
 	if len(refusing) == 0 || err != nil {
 		return cause.Finding{}, err
 	}
-	return m.resolverFinding(refusing, m.inspect(ctx, b.cfg.Docker.Address)), nil
+	return m.resolverFinding(refusing, m.inspect(ctx, p)), nil
 }
 
 // resolversOf returns the servers that a container asks, and the servers that Docker asks from that container.
-func (b *Backend) resolversOf(ctx context.Context, m exitMember) (servers, upstreams []netip.Addr, err error) {
+func resolversOf(ctx context.Context, p *parts, m exitMember) (servers, upstreams []netip.Addr, err error) {
 	reading, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
 	r, err := resolvconf.ResolversOf(reading, m.endpoint.PID)
 	if !r.UpstreamsKnown && slices.Contains(r.Servers, dnsrelay.Resolver.Addr()) {
 		r.Upstreams = nil
-		for _, server := range m.inspect(ctx, b.cfg.Docker.Address).HostConfig.DNS {
+		for _, server := range m.inspect(ctx, p).HostConfig.DNS {
 			if addr, err := netip.ParseAddr(server); err == nil {
 				r.Upstreams = append(r.Upstreams, addr)
 			}

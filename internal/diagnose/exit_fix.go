@@ -19,14 +19,13 @@ func (m exitMember) isDocker() bool {
 }
 
 // inspect asks dockerd for the container's settings. They are zero for another engine, and if dockerd does not answer.
-func (m exitMember) inspect(ctx context.Context, socket string) (s dockerstate.Inspected) {
-	docker := dockerstate.NewAPI(socket)
-	if !m.isDocker() || docker.DaemonPID() == "" {
+func (m exitMember) inspect(ctx context.Context, p *parts) (s dockerstate.Inspected) {
+	if !m.isDocker() {
 		return s
 	}
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
-	s, _ = docker.Inspect(ctx, m.endpoint.Key.ID)
+	s, _ = p.Directory.Inspect(ctx, m.endpoint.Key.ID)
 	return s
 }
 

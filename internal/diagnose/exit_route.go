@@ -48,7 +48,7 @@ func (p *parts) exitMemberOf(state exits.State, e agent.Endpoint) (m exitMember,
 // returns only the containers of that network. After an error, the result has the other containers.
 func (p *parts) exitMembers(state exits.State, network string) (members []exitMember, err error) {
 	seen := map[events.Key]bool{}
-	for _, e := range p.Agent.Endpoints() {
+	for _, e := range p.Directory.Endpoints() {
 		if seen[e.Key] || network != "" && e.Network != network {
 			continue
 		}

@@ -28,7 +28,7 @@ func (b *Backend) formerNodes(ctx context.Context, p *parts) (found []cause.Find
 	}
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
-	local := p.Docker.ListIfRunning(ctx)
+	local, _ := p.Directory.DockerContainers(ctx) // none after an error
 	for _, node := range removed {
 		var networks []string
 		for _, c := range local {

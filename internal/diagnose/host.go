@@ -231,7 +231,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	g.Member, g.Wants, g.Gateway = true, p.Routes.Wants(), p.Subnet.Gateway()
 	g.Routed, g.MACs = p.Subnet.Mode == ipam.ModeRouted, map[netip.Addr]string{}
 	g.DNS = p.dnsServer()
-	endpoints := p.Agent.Endpoints()
+	endpoints := p.Directory.Endpoints()
 	for _, e := range endpoints {
 		g.MACs[e.Address] = e.MAC
 		if e.RejectCode != "" || e.State == agent.StateRetrying {

@@ -133,7 +133,7 @@ func (b *Backend) knownIPv6(p *parts) check.IPv6 {
 		return v
 	}
 	v.Host, v.Peers = hostProblem(p.Net.IPv6(), v.Prefix), b.ipv6Peers(p, v.Prefix)
-	for _, e := range p.Agent.Endpoints() {
+	for _, e := range p.Directory.Endpoints() {
 		if !isUp(e) || e.State == agent.StateShared {
 			continue
 		}

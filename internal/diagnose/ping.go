@@ -164,7 +164,7 @@ func refusal(err error) error {
 
 // findEndpoint finds an endpoint of this node, by the interface, too, if the ref has one.
 func (p *parts) findEndpoint(ref api.EndpointRef) (agent.Endpoint, bool) {
-	for _, e := range p.Agent.Endpoints() {
+	for _, e := range p.Directory.Endpoints() {
 		if e.Key.Namespace == ref.Namespace && e.Key.ID == ref.Container && (ref.Ifname == "" || e.Ifname == ref.Ifname) {
 			return e, true
 		}

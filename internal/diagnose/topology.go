@@ -111,7 +111,7 @@ func byContainer(all []place) (out []place) {
 
 // siblingsOf returns the endpoints of e's container that are up, in the order of its networks.
 func (p *parts) siblingsOf(e agent.Endpoint) []agent.Endpoint {
-	all := p.Agent.EndpointsWith(func(o *agent.Endpoint) bool { return o.Key == e.Key && isUp(*o) })
+	all := p.Directory.EndpointsWith(func(o *agent.Endpoint) bool { return o.Key == e.Key && isUp(*o) })
 	slices.SortStableFunc(all, func(a, b agent.Endpoint) int { return cmp.Compare(a.Position, b.Position) })
 	return all
 }

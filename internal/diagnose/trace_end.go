@@ -118,7 +118,7 @@ func (p *parts) endAt(ctx context.Context, b *Backend, a netip.Addr) (out traceE
 		}
 		return out, err
 	}
-	if local := p.Agent.EndpointsWith(func(e *agent.Endpoint) bool { return e.ConnectedAddress == a }); a.IsValid() && len(local) > 0 {
+	if local := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool { return e.ConnectedAddress == a }); a.IsValid() && len(local) > 0 {
 		a = local[0].Address // Other nodes know a container of a connected network only by its lease.
 	}
 	out.TraceEnd = api.TraceEnd{Kind: api.TraceOutside, Address: a}
@@ -197,7 +197,7 @@ func (p *parts) isClusterAddress(a netip.Addr) bool {
 func (p *parts) endpointAt(a netip.Addr) (agent.Endpoint, bool) {
 	var other agent.Endpoint
 	found := false
-	for _, e := range p.Agent.Endpoints() {
+	for _, e := range p.Directory.Endpoints() {
 		if e.Address != a && e.DockerAddress != a {
 			continue
 		}

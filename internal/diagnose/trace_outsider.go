@@ -76,7 +76,7 @@ func (p *parts) explainOutsider(d directory, err error, ends ...string) error {
 	if !isNotFound(err) {
 		return err
 	}
-	return d.explainOutsider(p.Agent.Containers(), err, ends...)
+	return d.explainOutsider(p.Directory.Names(), err, ends...)
 }
 
 // explainOutsider is the pure part of parts.explainOutsider. inContainerd holds the names of this node's containers in containerd.

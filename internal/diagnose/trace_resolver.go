@@ -12,7 +12,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/linux/resolvconf"
 	"stellar.io/stellar/internal/network/dns/control"
@@ -235,7 +234,7 @@ func (b *Backend) resolverSide(ctx context.Context, p *parts, s api.TraceSideSpe
 			answer.OwnServer = server
 		}
 	}
-	for _, c := range dockerstate.NewAPI(b.cfg.Docker.Address).ContainersAt(ctx, answer.Addresses...) {
+	for _, c := range p.Directory.DockerContainersAt(ctx, answer.Addresses...) {
 		answer.Containers = append(answer.Containers, c.ID)
 	}
 	return api.TraceSide{Node: b.id.Name, Answer: &answer}, nil

@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
@@ -86,7 +87,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		return api.TraceSide{}, err
 	}
 	if f.Secondary && s.Remote.Kind != api.TraceContainer {
-		f.DockerMajor = p.Docker.MajorVersion(ctx)
+		f.DockerMajor = dockerstate.NewAPI(b.cfg.Docker.Address).MajorVersion(ctx)
 	}
 	p.placeBehindNAT(f, b.id.ID)
 	if s.Connect {

@@ -126,7 +126,7 @@ func (n *Node) newBackends() backends {
 		})},
 		networkBackend:   &networks.Backend{ID: n.id.ID, Docker: n.docker, DiscoverySocket: n.catalog.Describe, Parts: of(n, n.networkParts)},
 		clientBackend:    clients.New(n.id.ID, of(n, clientParts)),
-		inventoryBackend: inventory.New(n.id.Name, n.opts.Config.Docker.Address, ready, n.docker.Connections),
+		inventoryBackend: inventory.New(n.id.Name, ready),
 	}
 }
 

@@ -13,14 +13,14 @@ func (n *Node) subscribe(p *parts) {
 	p.Networks.OnChange(func() {
 		p.Agent.NetworksChanged()
 		p.External.Changed()
-		n.ContainersChanged()
+		p.Directory.Changed()
 		p.Routes.Changed() // A network may have become available, or unavailable.
 	})
 	n.docker.OnConnectionsChange(func() {
 		p.Exits.Changed()
 		p.Networks.DockerUseChanged()
 		p.Agent.DockerChanged()
-		n.ContainersChanged()
+		p.Directory.Changed()
 		p.offers.Load().Changed()
 	})
 }
@@ -38,7 +38,7 @@ func (p *parts) clusterChanged() {
 // agentChanged implements agent.Config.OnChange.
 func (n *Node) agentChanged(p *parts, change agent.Change) {
 	p.offers.Load().Changed()
-	n.ContainersChanged()
+	p.Directory.Changed()
 	if change == agent.InterfaceChanged { // Docker may have given the container another address.
 		p.Forwards.TargetsChanged()
 	}
@@ -48,7 +48,7 @@ func (n *Node) agentChanged(p *parts, change agent.Change) {
 // Discovery reports such containers if they belong to a project. While a Docker network is connected, Docker's
 // containers also reserve their names; see localNames.
 func (n *Node) containerHinted(p *parts, key events.Key) {
-	n.ContainersChanged()
+	p.Directory.Changed()
 	isDockers := dockerstate.PlainNamespace(key.Namespace) == dockerstate.Namespace
 	if isDockers && len(n.docker.Connections()) > 0 {
 		p.offers.Load().Changed()

@@ -7,6 +7,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/bridgepin"
 	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/network/dns/control"
@@ -59,7 +60,8 @@ func (n *Node) connectCatalog(ctx context.Context, p *parts) error {
 	n.pinned.Store(p)
 	n.catalog.Changed()
 	n.catalog.Connect(ctx, catalog.Sources{
-		Cluster: p.Member, Follow: n.inventoryBackend.Follow,
+		Cluster: p.Member,
+		Follow:  func(ctx context.Context, publish func(*directory.Snapshot)) { p.Directory.Follow(ctx, nil, publish) },
 		Removed: func() bool { return p.Removed() != nil },
 		Watch: func(ctx context.Context, node ipam.NodeID, address, network string, each func([]byte) error) error {
 			if p.Port == nil {

@@ -1,18 +1,16 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/netip"
 	"os"
 	"strings"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/dns/zone"
@@ -49,7 +47,11 @@ func (n *Node) newNames(p *parts) *feeder.Feeder {
 // newAnnouncer returns what observes this node's endpoints and tells the cluster their names.
 func (n *Node) newAnnouncer(p *parts) *feeder.Announcer {
 	return feeder.NewAnnouncer(feeder.AnnouncerConfig{
-		Endpoints: p.namedEndpoints, Local: n.localNames, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Reported: p.Forwards.TargetsChanged, Logger: n.log,
+		Endpoints: p.namedLeases, Local: n.localNames, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Logger: n.log,
+		Reported: func() {
+			p.Forwards.TargetsChanged()
+			p.Directory.Changed() // The readiness of a container may have changed.
+		},
 	})
 }
 
@@ -64,66 +66,12 @@ func upstreamProblems(upstreams []control.Upstream) string {
 	return strings.Join(problems, "; ")
 }
 
-// namedEndpoints implements feeder.AnnouncerConfig.Endpoints.
-func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint) {
+// namedLeases implements feeder.AnnouncerConfig.Endpoints.
+func (p *parts) namedLeases() (subnets []netip.Prefix, leases []directory.Lease) {
 	for _, sub := range p.Networks.Subnets() {
 		subnets = append(subnets, sub.Prefix)
 	}
-	// Leases first: the agent shows a container's labels before it marks the lease as attached.
-	leases := p.Networks.All()
-	index, out := make(map[ipam.Owner]int, len(leases)), make([]feeder.Endpoint, 0, len(leases))
-	for i, l := range leases {
-		index[l.Owner] = i
-		out = append(out, feeder.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
-	}
-	paused := p.Agent.Paused()
-	p.Agent.EndpointsWith(func(e *agent.Endpoint) bool {
-		i, ok := index[e.Owner]
-		if ok {
-			out[i].Unusable = e.Down || e.State == agent.StateRejected || e.State == agent.StateRetrying
-			out[i].Multihomed = e.Multihomed
-		}
-		if ok && e.NamesKnown {
-			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, publishedNames(e), e.Service, e.Ready
-			out[i].Position, out[i].ProbePath = e.Position, e.ReadyPath
-			out[i].Health = p.healthOf(e, paused[e.Key])
-			if e.Secondary { // The node's own address leads through the other interface too.
-				out[i].HostAddr = cmp.Or(e.HostAddress, p.Address().Addr())
-			}
-			for _, a := range e.Resolvers {
-				out[i].Resolvers += a.String() + ","
-			}
-			for _, l := range e.Links {
-				out[i].Links += l.Name + ":" + l.Alias + ","
-			}
-		}
-		return false
-	})
-	return subnets, out
-}
-
-// healthOf returns feeder.Endpoint.Health. isPaused is true if containerd has paused the container.
-func (p *parts) healthOf(e *agent.Endpoint, isPaused bool) dockerstate.Health {
-	switch {
-	case e.Service == "":
-		return dockerstate.Healthy
-	case isPaused:
-		return dockerstate.Unhealthy
-	case e.Ready != 0 || dockerstate.PlainNamespace(e.Key.Namespace) != dockerstate.Namespace:
-		return dockerstate.Healthy
-	case p.DockerEvents.Paused(e.Key.ID):
-		return dockerstate.Unhealthy
-	case e.HealthCheck:
-		return p.DockerEvents.Health(e.Key.ID, e.Created)
-	}
-	return dockerstate.Healthy
-}
-
-// publishedNames returns an endpoint's names as the replicated state is to have them.
-func publishedNames(e *agent.Endpoint) ipam.LeaseNames {
-	names := e.Names
-	names.AAAA = names.AAAA && e.IPv6Address.IsValid()
-	return zone.Marks{Connected: e.ConnectedNetwork != "", ServiceByLabel: e.ServiceByLabel}.AddTo(names)
+	return subnets, p.Directory.Leases(p.Address().Addr())
 }
 
 // serveHosts implements peerapi.HostsFunc.
@@ -191,7 +139,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 // checkDockerHealth warns while the results of Docker's health checks are not known.
 func (n *Node) checkDockerHealth() []api.Check {
 	if p := n.current(); p != nil {
-		if err := p.DockerEvents.HealthErr(); err != nil {
+		if err := p.Directory.HealthErr(); err != nil {
 			check := api.Check{Name: cause.DockerHealth, State: api.Warn, Reason: "unhealthy containers stay in DNS answers, because Docker does not answer: " + err.Error()}
 			return []api.Check{check.WithFix("name Docker's socket: " + hint.SetConfig("docker.address", "SOCKET").String())}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -20,20 +21,20 @@ func (n *Node) localNames() *zone.Local {
 		return nil
 	}
 	connections := map[string]string{}
-	maps.Copy(connections, n.docker.Connections())
+	maps.Copy(connections, p.Directory.Connections())
 	// After a disconnect, a network counts as connected until its last container has been detached.
-	p.Agent.EndpointsWith(func(e *agent.Endpoint) bool {
+	p.Directory.EndpointsWith(func(e *agent.Endpoint) bool {
 		if e.ConnectedNetwork != "" {
 			connections[e.ConnectedNetwork] = cmp.Or(connections[e.ConnectedNetwork], e.Network)
 		}
 		return false
 	})
 	local := &zone.Local{Node: n.id.ID, Connected: slices.Compact(slices.Sorted(maps.Values(connections)))}
-	endpoints := p.Agent.EndpointsWith(func(e *agent.Endpoint) bool {
+	endpoints := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool {
 		return e.NamesKnown && e.ConnectedNetwork == "" && (e.Names.Project != "" || slices.Contains(local.Connected, e.Network))
 	})
 	if len(connections) > 0 || slices.ContainsFunc(endpoints, isDockerEndpoint) {
-		containers, ok := p.Containerd.DockerNames()
+		containers, ok := p.Directory.DockerNames()
 		if !ok {
 			return nil
 		}
@@ -97,10 +98,7 @@ func localDockerContainer(d dockerstate.Names, connections map[string]string) zo
 		in.Names = dnsNames(names)
 		c.Networks = append(c.Networks, in)
 	}
-	for _, network := range inLabel(labels.Network) {
-		if network == "true" {
-			network = ipam.DefaultNetwork
-		}
+	for _, network := range directory.NetworksInLabel(d.Labels[labels.Network]) {
 		if slices.Contains(slices.Collect(maps.Values(connections)), network) {
 			names := slices.Concat(d.Own, byLabel, []string{cmp.Or(c.ServiceLabel, c.Service)})
 			c.Networks = append(c.Networks, zone.LocalNames{Network: network, Names: dnsNames(names)})

@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/internal/diagnose"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
@@ -94,7 +95,7 @@ func (p *parts) dockerEndpoints(ctx context.Context) (list []networks.DockerEndp
 		return nil, fmt.Errorf("wait for containerd's list of containers: %w", ctx.Err())
 	}
 	ofDocker := func(key events.Key) bool { return dockerstate.PlainNamespace(key.Namespace) == dockerstate.Namespace }
-	for key := range p.Agent.Containers() {
+	for key := range p.Directory.Names() {
 		if !ofDocker(key) {
 			continue
 		}
@@ -102,11 +103,15 @@ func (p *parts) dockerEndpoints(ctx context.Context) (list []networks.DockerEndp
 			return nil, fmt.Errorf("wait for the container %s: %w", key, err)
 		}
 	}
-	endpoints := p.Agent.EndpointsWith(func(e *agent.Endpoint) bool { return ofDocker(e.Key) })
+	endpoints := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool { return ofDocker(e.Key) })
+	names := map[ipam.Owner]ipam.LeaseNames{}
+	for _, l := range p.Directory.Leases(p.Address().Addr()) {
+		names[l.Owner] = feeder.NamesOf(l)
+	}
 	p.View(func(s *ipam.State) {
 		for _, e := range endpoints {
 			lease, replicated := s.Lease(e.Address)
-			published := replicated && s.LeaseNames(lease) == publishedNames(&e) && s.Service(lease).Name == e.Service
+			published := replicated && s.LeaseNames(lease) == names[e.Owner] && s.Service(lease).Name == e.Service
 			list = append(list, networks.DockerEndpoint{
 				Container: e.Key.ID, Name: e.Name, Network: e.Network, ByDocker: e.Source == "docker", Reason: e.Reason,
 				Pending: e.State == agent.StatePending || e.State == agent.StateRetrying, Rejected: e.State == agent.StateRejected,

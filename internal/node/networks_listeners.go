@@ -10,7 +10,7 @@ import (
 // listeningOnLease implements networks.Parts.ListeningOnLease. It skips a container whose sockets cannot be read, for
 // example because the container has just stopped.
 func (p *parts) listeningOnLease(network string) (names []string) {
-	endpoints := p.Agent.EndpointsWith(func(e *agent.Endpoint) bool {
+	endpoints := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool {
 		byConnection := e.ConnectedNetwork != "" && e.Source == "docker"
 		return byConnection && e.Network == network && e.PID > 0
 	})

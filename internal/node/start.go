@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/pendingdel"
 	"stellar.io/stellar/internal/cluster/membership"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/forwards"
@@ -53,11 +53,12 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		return n.awaitKernel(ctx, p, err)
 	}
 
-	// The agent calls the hold and the names during an attach. The names read the agent's endpoints in turn, so they
-	// are created before the agent, and run after it exists.
+	// The agent calls the hold and the names during an attach. The names read the directory in turn, so they are
+	// created before the agent, and run after the directory exists.
 	p.Hold = n.opts.Hold.open(n.opts.Config, n.log)
 	n.prepareNames(ctx, g, p)
 	p.Agent = n.newAgent(ctx, g, p)
+	p.Directory = n.newDirectory(p)
 	p.External = n.newExternal(p)
 	n.runDNS(ctx, g, p)
 	n.prepareRoutes(p)
@@ -79,7 +80,6 @@ func (n *Node) openStore(ctx context.Context, g *errgroup.Group) (p *parts, err 
 	n.setPhase("opening the store")
 	c := n.opts.Config
 	p = &parts{Parts: service.Parts{DNS: c.DNS.Enabled, Exits: n.exits}, log: n.log, clients: n.clientBackend, catalog: n.catalog, joins: &n.joins}
-	p.Docker, p.DockerConnections = dockerstate.NewAPI(c.Docker.Address), n.docker.Connections
 	p.Forwards = forwards.New(n.id.ID, filepath.Join(c.DataDir, forwards.File), membership.BootID(), n.log)
 	if p.Member, err = n.local.Open(ctx, p.applied); err != nil {
 		return nil, err
@@ -136,11 +136,8 @@ func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
 func (n *Node) prepareNames(ctx context.Context, g *errgroup.Group, p *parts) {
 	c := n.opts.Config
 	offers := n.newAnnouncer(p)
-	p.DockerEvents = dockerstate.NewFollower(dockerstate.FollowerConfig{
-		Socket: c.Docker.Address, HealthChanged: offers.Changed, ListChanged: n.ContainersChanged,
-	})
 	p.offers.Store(offers)
-	p.LocalNames, p.DNSNotice = offers.Local, offers.Notice
+	p.LocalNames = offers.Local
 	p.relays = feeder.NewRelayKeeper(control.SocketOf(c.SocketPath()), n.log)
 	p.relays.AllowSlowServer(c.Hold.Deadline.Duration) // A container may wait that long for its names.
 	p.names.Store(n.newNames(p))
@@ -169,6 +166,14 @@ func (n *Node) newAgent(ctx context.Context, g *errgroup.Group, p *parts) *agent
 		OnChange:         func(change agent.Change) { n.agentChanged(p, change) },
 		Logger:           n.log,
 		Metrics:          agent.NewMetrics(n.reg),
+	})
+}
+
+func (n *Node) newDirectory(p *parts) *directory.Directory {
+	offers := p.offers.Load()
+	return directory.New(directory.Config{
+		Agent: p.Agent, Containerd: p.Containerd, Networks: p.Networks, Readiness: offers, HealthChanged: offers.Changed,
+		DockerSocket: n.opts.Config.Docker.Address, DockerBridges: p.Net.DockerBridges, Connections: n.docker.Connections,
 	})
 }
 
@@ -241,7 +246,7 @@ func (n *Node) runContainers(ctx context.Context, g *errgroup.Group, p *parts) {
 	g.Go(func() error { return p.Agent.Run(ctx) })
 	g.Go(func() error { return p.External.Run(ctx) })
 	g.Go(func() error { return p.offers.Load().Run(ctx) })
-	g.Go(func() error { return p.DockerEvents.Run(ctx) })
+	g.Go(func() error { return p.Directory.Run(ctx) })
 	onHint := func(key events.Key) { n.containerHinted(p, key) }
 	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold, onHint}) })
 }

@@ -20,11 +20,11 @@ import (
 // The finding's message continues a sentence whose subject is the address. Its fix makes the container a member of the
 // given Stellar network.
 func (p *Parts) ExplainMacvlan(ctx context.Context, node string, silent netip.Addr, network string) cause.Finding {
-	containers := p.Docker.ContainersAt(ctx, silent)
+	containers := p.Directory.DockerContainersAt(ctx, silent)
 	if len(containers) == 0 {
 		return cause.Finding{}
 	}
-	name := containers[0].Name()
+	name := containers[0].Name
 	return cause.Finding{
 		Code: cause.Macvlan, Subject: name,
 		Message: fmt.Sprintf("belongs to the container %s in a macvlan or ipvlan network of node %s, and a host cannot reach its own containers in such a network", name, node),
@@ -35,7 +35,7 @@ func (p *Parts) ExplainMacvlan(ctx context.Context, node string, silent netip.Ad
 // joinFix returns the fix that adds a Docker container of this node to a Stellar network.
 func (p *Parts) joinFix(container, network string) string {
 	dockerName, isInDocker := network, p.Net.DockerBridges()[dockerstate.BridgeName(network)] == network
-	connections := p.DockerConnections()
+	connections := p.Directory.Connections()
 	for _, name := range slices.Sorted(maps.Keys(connections)) {
 		if connections[name] == network {
 			dockerName, isInDocker = name, true

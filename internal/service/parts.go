@@ -6,7 +6,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/cluster"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/exits"
@@ -29,7 +29,8 @@ type Parts struct {
 
 	Containerd *events.Client
 	Agent      *agent.Agent
-	Hold       *hold.Holder // nil if disabled
+	Directory  *directory.Directory // the only source of facts about containers and endpoints
+	Hold       *hold.Holder         // nil if disabled
 	Net        *netsetup.Network
 	Networks   *networks.Manager
 	Routes     *routes.Manager
@@ -38,14 +39,8 @@ type Parts struct {
 	Exits      *exits.Keeper
 	External   *external.Keeper
 
-	Docker       *dockerstate.API
-	DockerEvents *dockerstate.Follower
-	// DockerConnections maps the name of each connected Docker network to its Stellar network. It does not block.
-	DockerConnections func() map[string]string
 	// LocalNames returns the names of this node's containers, or nil while they are unknown.
 	LocalNames func() *zone.Local
-	// DNSNotice explains why DNS does not answer as an endpoint's labels ask, or returns "". See feeder.Announcer.Notice.
-	DNSNotice func(ipam.Owner, netip.Addr) string
 }
 
 // Ready returns the node's components, or an error that explains why the node is still starting.

@@ -1,10 +1,12 @@
 package dockerstate
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"time"
 
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/base/workload"
 )
 
@@ -40,6 +42,13 @@ type Mount struct {
 	Source, Destination string
 	RW                  bool
 }
+
+func (m Mount) keepsData() bool {
+	return m.Type != "tmpfs" && workload.KeepsData(workload.Mount{Source: cmp.Or(m.Name, m.Source), Target: m.Destination, ReadOnly: !m.RW})
+}
+
+// RequestedPorts returns the ports that the user has published at a fixed port of the host.
+func (c Inspected) RequestedPorts() []publish.Port { return c.HostConfig.PortBindings.ports() }
 
 // Inspect returns dockerd's description of a container, or the zero value with an error. It blocks while the container
 // is starting.

@@ -2,6 +2,7 @@ package dockerstate
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"path/filepath"
 	"regexp"
@@ -10,21 +11,57 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/base/workload"
 )
 
 // Listed is a container in dockerd's listing, which includes stopped containers.
 type Listed struct {
-	ID              string
-	Names           []string // "/NAME", and "/OTHER/ALIAS" for each legacy --link to this container
-	Image, ImageID  string
-	Created         int64  // in seconds since 1970
-	State           string // created, running, paused, restarting, removing, exited or dead
-	Status          string // such as "Up 2 hours (healthy)" or "Exited (1) 5 seconds ago"
-	Labels          map[string]string
-	HostConfig      struct{ NetworkMode workload.NetworkMode }
+	ID             string
+	Names          []string // "/NAME", and "/OTHER/ALIAS" for each legacy --link to this container
+	Image, ImageID string
+	Created        int64  // in seconds since 1970
+	State          string // created, running, paused, restarting, removing, exited or dead
+	Status         string // such as "Up 2 hours (healthy)" or "Exited (1) 5 seconds ago"
+	Labels         map[string]string
+	Ports          ListedPorts
+	HostConfig     struct {
+		NetworkMode workload.NetworkMode
+		Annotations map[string]string // listed by Docker 27 and later
+	}
 	NetworkSettings struct{ Networks map[string]Attachment }
+}
+
+// ListedPorts are the exposed ports of a container. Docker lists a published port once for each IP version.
+type ListedPorts []ListedPort
+
+// ListedPort is an exposed port. IP and PublicPort are set if Docker publishes it.
+type ListedPort struct {
+	IP                      string
+	PrivatePort, PublicPort uint16
+	Type                    string
+}
+
+// Published returns the published TCP and UDP ports. A port at both 0.0.0.0 and :: becomes one port without an address.
+func (ports ListedPorts) Published() []publish.Port {
+	bound := map[publish.Port]bool{}
+	for _, p := range ports {
+		protocol := map[string]uint8{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP}[p.Type]
+		addr, _ := netip.ParseAddr(p.IP) // An empty IP gives the zero Addr, which means all addresses.
+		if protocol != 0 && p.PublicPort != 0 {
+			bound[publish.Port{Protocol: protocol, HostPort: p.PublicPort, Container: p.PrivatePort}.WithAddress(addr)] = true
+		}
+	}
+	merged := map[publish.Port]bool{}
+	for p := range bound {
+		if bound[p.WithAddress(netip.IPv4Unspecified())] && bound[p.WithAddress(netip.IPv6Unspecified())] {
+			p.Family = publish.Both
+		}
+		merged[p] = true
+	}
+	return slices.Collect(maps.Keys(merged))
 }
 
 // Attachment is a container's membership in one Docker network.
@@ -48,32 +85,6 @@ func (e Attachment) Address() netip.Prefix {
 func (a *API) List(ctx context.Context) (list []Listed, err error) {
 	err = a.Get(ctx, "/containers/json", "{}", &list)
 	return list, err
-}
-
-// ListIfRunning is List for a diagnosis that can do without Docker's containers. It returns none after an error, and does not
-// connect to a stopped dockerd, because a connection would make systemd start dockerd.
-func (a *API) ListIfRunning(ctx context.Context) []Listed {
-	if a.DaemonPID() == "" {
-		return nil
-	}
-	all, _ := a.List(ctx)
-	return all
-}
-
-// ContainersAt returns the containers of ListIfRunning that have one of the IPv4 addresses in any Docker network.
-func (a *API) ContainersAt(ctx context.Context, addresses ...netip.Addr) (found []Listed) {
-	if len(addresses) == 0 {
-		return nil
-	}
-	for _, c := range a.ListIfRunning(ctx) {
-		for _, endpoint := range c.NetworkSettings.Networks {
-			if slices.Contains(addresses, endpoint.Address().Addr()) {
-				found = append(found, c)
-				break
-			}
-		}
-	}
-	return found
 }
 
 // DataRoot returns the directory of dockerd's files.
@@ -135,6 +146,7 @@ type Details struct {
 	StoppedByUser     bool // set by `docker stop`, and by `docker kill` with any signal; Docker's API does not show this
 	OutOfMemory       bool
 	FailedToStart     bool
+	Stateless         bool     // no mount keeps data, not even a volume that the image declares; see workload.KeepsData
 	Restarts          int      // the number of automatic restarts since a user last started the container
 	Aliases           []string // the container's name and aliases in all its user-defined networks
 	ExposedPorts      []string // such as 80/tcp, sorted
@@ -153,6 +165,7 @@ func ReadDetails(dataRoot, id string) (Details, error) {
 		Created                time.Time
 		RestartCount           int
 		HasBeenManuallyStopped bool
+		MountPoints            map[string]Mount
 	}
 	if err := readJSON(filepath.Join(dataRoot, "containers", id, configFile), &c); err != nil {
 		return Details{}, err
@@ -162,5 +175,6 @@ func ReadDetails(dataRoot, id string) (Details, error) {
 		Created: c.Created, Started: c.State.StartedAt, Finished: c.State.FinishedAt, Restarts: c.RestartCount,
 		StoppedByUser: c.HasBeenManuallyStopped, OutOfMemory: c.State.OOMKilled, FailedToStart: c.State.Error != "",
 		Aliases: c.namesIn(networks), ExposedPorts: c.exposedPorts(), Ports: c.NetworkSettings.Ports.ports(),
+		Stateless: !slices.ContainsFunc(slices.Collect(maps.Values(c.MountPoints)), Mount.keepsData),
 	}, nil
 }

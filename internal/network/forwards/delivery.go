@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/egress"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/netsetup"
@@ -16,25 +17,11 @@ import (
 
 var errNotAttached = errors.New("the agent knows no interface of the container")
 
-// Endpoint is an attached interface of one of this node's containers.
-type Endpoint struct {
-	Lease   netip.Addr
-	Network string
-	// ConnectedAddress is the container's address in the Docker network that is connected to Network, if there is one.
-	ConnectedAddress netip.Addr
-	HostIfname       string
-	// DockerAddress and DockerBridge are set if Docker has created the interface.
-	DockerAddress netip.Addr
-	DockerBridge  string
-	PID           int  // the process ID of the container's task; 0 if unknown
-	WithoutTask   bool // true if the network namespace was given as a file path; PID is then always 0
-}
-
 // deliveries determines how this node delivers forwarded packets to its own containers. The Keeper creates a new value
 // for each reconciliation round.
 type deliveries struct {
 	net       *netsetup.Network
-	endpoints func() []Endpoint
+	endpoints func() []directory.Endpoint
 	last      portforward.Spec
 	// links holds the result of defaultLink by process ID, so that all ports of a container share one inspection.
 	links map[int]func() (egress.Link, error)
@@ -91,16 +78,17 @@ func leadsTo(s portforward.Spec, addr netip.Addr) bool {
 // chooses the interface on which the container receives forwarded packets.
 func (d *deliveries) inspect(leases []netip.Addr, protocol uint8) (portforward.Delivery, error) {
 	all := d.endpoints()
-	var attached []Endpoint
+	var attached []directory.Endpoint
 	for _, lease := range leases {
-		if i := slices.IndexFunc(all, func(e Endpoint) bool { return e.Lease == lease }); i >= 0 {
+		if i := slices.IndexFunc(all, func(e directory.Endpoint) bool { return e.Address == lease }); i >= 0 {
 			attached = append(attached, all[i])
 		}
 	}
 	if len(attached) == 0 {
 		return portforward.Delivery{}, errNotAttached
 	}
-	if attached[0].WithoutTask {
+	// A PID of 0 means "no task" only after the agent has inspected the container. Its namespace was given as a path.
+	if e := attached[0]; e.PID == 0 && e.NamesKnown && !e.DockerAddress.IsValid() {
 		return deliveryBy(attached[0]), nil
 	}
 	pid := attached[0].PID
@@ -139,9 +127,9 @@ func (d *deliveries) defaultLink(pid int) (egress.Link, error) {
 // Parameters:
 //   - attached: the container's interfaces in Stellar networks.
 //   - link: the interface with the container's default route.
-func chooseDelivery(attached []Endpoint, link egress.Link, protocol uint8) portforward.Delivery {
-	withDefaultRoute := slices.IndexFunc(attached, func(e Endpoint) bool { return e.HostIfname == link.HostIfname })
-	withRoutingRule := slices.IndexFunc(attached, func(e Endpoint) bool { return !e.DockerAddress.IsValid() })
+func chooseDelivery(attached []directory.Endpoint, link egress.Link, protocol uint8) portforward.Delivery {
+	withDefaultRoute := slices.IndexFunc(attached, func(e directory.Endpoint) bool { return e.HostIfname == link.HostIfname })
+	withRoutingRule := slices.IndexFunc(attached, func(e directory.Endpoint) bool { return !e.DockerAddress.IsValid() })
 	switch {
 	case withDefaultRoute >= 0:
 		return deliveryBy(attached[withDefaultRoute])
@@ -159,9 +147,9 @@ func chooseDelivery(attached []Endpoint, link egress.Link, protocol uint8) portf
 }
 
 // deliveryBy returns a Delivery that sends forwarded packets to the container interface e.
-func deliveryBy(e Endpoint) portforward.Delivery {
+func deliveryBy(e directory.Endpoint) portforward.Delivery {
 	if e.DockerAddress.IsValid() {
-		return portforward.Delivery{Addr: e.DockerAddress, Bridge: e.DockerBridge, BridgePort: e.HostIfname}
+		return portforward.Delivery{Addr: e.DockerAddress, Bridge: e.Owner.Interface, BridgePort: e.HostIfname}
 	}
-	return portforward.Delivery{Addr: e.Lease}
+	return portforward.Delivery{Addr: e.Address}
 }

@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/noderules"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/feeder"
@@ -53,7 +54,7 @@ type Sources struct {
 	Peers   func() []routes.Peer
 	Monitor func() monitor.Snapshot
 	// Endpoints returns this node's attached endpoints.
-	Endpoints func() []Endpoint
+	Endpoints func() []directory.Endpoint
 	// Exit returns this node's part in the networks' exits. Call Changed when the result changes.
 	Exit func() portforward.Exit
 	// VoidsPin reports whether this node has removed an external service since a port was pinned to it.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/external"
@@ -39,7 +40,7 @@ type keeperBed struct {
 	mu        sync.Mutex // guards the fields below
 	state     *ipam.State
 	index     uint64
-	endpoints []feeder.Endpoint
+	endpoints []directory.Lease
 }
 
 var keeperNodes = []string{"server", "home", "attic"}
@@ -81,7 +82,7 @@ func (b *keeperBed) run(net *netsetup.Network) {
 	b.announcer = feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Node: nodeID(b.self), Reported: b.keeper.TargetsChanged, Logger: log,
 		View: func(fn func(*ipam.State)) { b.Read(func(v replica.View) { fn(v.State) }) },
-		Endpoints: func() ([]netip.Prefix, []feeder.Endpoint) {
+		Endpoints: func() ([]netip.Prefix, []directory.Lease) {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			return []netip.Prefix{netip.MustParsePrefix("172.16.8.0/22")}, slices.Clone(b.endpoints)
@@ -121,11 +122,11 @@ func (b *keeperBed) Read(fn func(replica.View)) {
 	fn(replica.View{State: b.state, CaughtUp: true})
 }
 
-func (b *keeperBed) attached() (all []Endpoint) {
+func (b *keeperBed) attached() (all []directory.Endpoint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range b.endpoints {
-		all = append(all, Endpoint{Lease: e.Addr, WithoutTask: true})
+		all = append(all, directory.Endpoint{Address: e.Addr, NamesKnown: true})
 	}
 	return all
 }
@@ -161,7 +162,7 @@ func (b *keeperBed) settle() { time.Sleep(10 * minInterval) }
 // start attaches the container NAME-1 of a labelled service to this node.
 func (b *keeperBed) start(service string) {
 	b.mu.Lock()
-	b.endpoints = append(b.endpoints, feeder.Endpoint{
+	b.endpoints = append(b.endpoints, directory.Lease{
 		Owner: ipam.Owner{Namespace: ipam.DefaultNamespace, ID: service + "-1"}, Addr: netip.AddrFrom4([4]byte{172, 16, 8, byte(2 + len(b.endpoints))}),
 		Network: ipam.DefaultNetwork, Attached: true, Known: true, Service: service,
 	})

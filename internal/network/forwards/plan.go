@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -47,7 +48,7 @@ type Planner struct {
 	// Delivery is nil, packets go to leases[0].
 	Delivery func(leases []netip.Addr, protocol uint8) portforward.Delivery
 	// Endpoints returns this node's attached endpoints. It may be nil.
-	Endpoints func() []Endpoint
+	Endpoints func() []directory.Endpoint
 	// Last is the currently applied Spec. The Planner uses it to break ties: among equally good containers, a port
 	// keeps its current destination.
 	Last portforward.Spec

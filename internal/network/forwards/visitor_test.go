@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/ipam"
 )
 
@@ -18,7 +19,7 @@ func TestVisitors(t *testing.T) {
 		{Name: "proxy", ID: 2, Prefix: prefix("10.1.0.0/17")},
 		{Name: "blog", ID: 3, Prefix: prefix("10.1.128.0/17")},
 	})
-	endpoints := []Endpoint{
+	endpoints := []directory.Endpoint{
 		{Network: "proxy", ConnectedAddress: netip.MustParseAddr("172.18.0.2")},
 		{Network: "blog", ConnectedAddress: netip.MustParseAddr("172.19.0.2")},
 	}
@@ -45,7 +46,7 @@ func TestVisitors(t *testing.T) {
 	} {
 		port := ipam.PortForward{ListenPort: ipam.ListenPort{Node: "server", Protocol: ipam.ProtocolTCP, Port: 8080, Count: 1}, Network: "proxy", TargetPort: 80}
 		port.AllowFrom = tt.list
-		p := Planner{Self: "server", Endpoints: func() []Endpoint { return endpoints }, Directory: Directory{
+		p := Planner{Self: "server", Endpoints: func() []directory.Endpoint { return endpoints }, Directory: Directory{
 			Machines: []Machine{{ID: "server", Name: "server", Link: netip.MustParseAddr(tt.link)}}, Networks: networks, Grants: []ipam.Grant{tt.grant},
 		}}
 		got := p.planContainers(port)

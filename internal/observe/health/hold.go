@@ -31,7 +31,7 @@ func checkHold(p *service.Parts, deadline time.Duration, add addCheck) {
 		add(cause.CheckHold, api.Warn, s.Reason+": a program may start before its network is up")
 		return
 	}
-	late := startedByDeadline(p.Agent.Endpoints(), p.Hold)
+	late := startedByDeadline(p.Directory.Endpoints(), p.Hold)
 	if len(late) == 0 {
 		add(cause.CheckHold, api.OK, fmt.Sprintf("%s held so far, %d now", plural.Count(int(s.Holds), "program"), s.Holding))
 		return

@@ -181,7 +181,7 @@ func checkAddresses(all []networks.Usage, reclaimable func(network string) int, 
 
 func checkEndpoints(p *service.Parts, add addCheck) {
 	count := map[agent.State]int{}
-	for _, e := range p.Agent.Endpoints() {
+	for _, e := range p.Directory.Endpoints() {
 		count[e.State]++
 	}
 	text := fmt.Sprintf("%d attached, %d without a task", count[agent.StateAttached]+count[agent.StateProvisional]+count[agent.StateShared], count[agent.StateBound])

@@ -97,7 +97,7 @@ func awaitScan(ctx context.Context, a scanner) {
 // watchdog fire.
 func (b *Backend) touch() {
 	if p, _ := b.Parts(); p != nil {
-		p.Agent.Endpoints()
+		p.Directory.Endpoints()
 		p.Holder.Counts()
 		p.Store.Stats()
 	}

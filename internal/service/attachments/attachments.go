@@ -40,7 +40,7 @@ func (b *Backend) Containers(context.Context) ([]api.Endpoint, error) {
 		return nil, err
 	}
 	var out []api.Endpoint
-	for key, name := range p.Agent.Containers() {
+	for key, name := range p.Directory.Names() {
 		out = append(out, api.Endpoint{Namespace: key.Namespace, Container: key.ID, Name: name})
 	}
 	return out, nil
@@ -65,7 +65,7 @@ func (b *Backend) Detach(ctx context.Context, ref api.EndpointRef) (api.Endpoint
 	if err != nil {
 		return api.Endpoint{}, err
 	}
-	all := endpoints.FindAll(p.Agent, ref)
+	all := endpoints.FindAll(p.Directory, ref)
 	if len(all) == 0 {
 		return api.Endpoint{}, api.Errorf(api.CodeNotFound, "no endpoint of container %s", ref)
 	}

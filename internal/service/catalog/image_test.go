@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/internal/testx/traefiktest"
 	"stellar.io/stellar/internal/testx/wait"
@@ -26,7 +26,7 @@ func TestTraefikWithVariablesGetsGuards(t *testing.T) {
 	t.Parallel()
 	lab := newTraefikLab(t)
 	const labels = "http.routers.admin.middlewares=lan@file http.routers.admin.entrypoints=web http.routers.open.entrypoints=web"
-	a := startNodes(t, nil, []inventory.Container{lab.appWithAdmin("vault", labels)})
+	a := startNodes(t, nil, []directory.Container{lab.appWithAdmin("vault", labels)})
 	proxy := traefiktest.Start(t, lab.ns, traefiktest.Options{Dir: lab.dir, Environment: traefiktest.Variables(traefikFlags(a.socket())...)})
 	awaitPage(t, proxy, "vault", "/", "vault@b")
 	if got := proxy.Visit("vault", "/admin"); got != "status 418" {
@@ -54,7 +54,7 @@ func TestTraefikWithVariablesGetsGuards(t *testing.T) {
 func TestFindingsAboutFiles(t *testing.T) {
 	t.Parallel()
 	lab := newTraefikLab(t)
-	a := startNodes(t, nil, []inventory.Container{lab.appWithAdmin("notes", "http.routers.admin.middlewares=gzip@file")})
+	a := startNodes(t, nil, []directory.Container{lab.appWithAdmin("notes", "http.routers.admin.middlewares=gzip@file")})
 	write := func(name, text string) {
 		if err := os.WriteFile(filepath.Join(lab.dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -90,7 +90,7 @@ func TestFindingsAboutFiles(t *testing.T) {
 func TestLocalTraefikThatStartsAfterItsContainer(t *testing.T) {
 	t.Parallel()
 	lab := newTraefikLab(t)
-	socket, snapshot, began := lab.serve(nil), new(inventory.Snapshot), time.Now()
+	socket, snapshot, began := lab.serve(nil), new(directory.Snapshot), time.Now()
 	var local localTraefik
 	local.update(snapshot, socket, began)
 	proxy := lab.startTraefik(socket, "")

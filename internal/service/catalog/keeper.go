@@ -25,7 +25,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/ipam"
 )
 
@@ -58,9 +58,9 @@ type ListenerStore interface {
 // Sources give the Keeper the replicated state, this node's containers and the peers' reports.
 type Sources struct {
 	Cluster replica.Reader
-	// Follow publishes snapshots of this node's containers; see inventory.Inventory.Follow. It runs only while some
+	// Follow publishes snapshots of this node's containers; see directory.Directory.Follow. It runs only while some
 	// network has discovery enabled.
-	Follow func(ctx context.Context, publish func(*inventory.Snapshot))
+	Follow func(ctx context.Context, publish func(*directory.Snapshot))
 	// Watch streams a peer's reports for one network; see peerapi.Client.WatchContainers.
 	Watch func(ctx context.Context, node ipam.NodeID, address, network string, each func(report []byte) error) error
 	// Unreachable reports whether packets to a node's containers get lost. A node whose agent has merely stopped is
@@ -77,7 +77,7 @@ type Keeper struct {
 	wake      chan struct{}
 	arrivals  chan arrival
 	sources   atomic.Pointer[Sources]            // nil before Connect
-	local     atomic.Pointer[inventory.Snapshot] // nil until the inventory has answered
+	local     atomic.Pointer[directory.Snapshot] // nil until the directory has answered
 	published atomic.Pointer[outcome]
 
 	// Only the goroutine of Run accesses the remaining fields.
@@ -166,7 +166,7 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 	for _, s := range k.subscriptions {
 		s.stop()
 	}
-	k.followInventory(ctx, nil, false)
+	k.followDirectory(ctx, nil, false)
 	k.file.flush(k.state)
 	if k.file.err != nil {
 		k.cfg.Logger.Warn("cannot save the reports of discovery", "err", k.file.err)
@@ -188,7 +188,7 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 		if src.Removed() {
 			k.state.Networks = nil
 		}
-		k.followInventory(ctx, src, len(k.state.Networks) > 0)
+		k.followDirectory(ctx, src, len(k.state.Networks) > 0)
 		k.subscribe(ctx, src)
 		unreachable = src.Unreachable
 	}
@@ -246,7 +246,7 @@ func (k *Keeper) isListable(n network, s *socket, unreachable func(ipam.NodeID) 
 
 // latestReports returns the newest reports, by network and node. If a report has not changed, the result holds the same
 // pointer as before.
-func (k *Keeper) latestReports(local *inventory.Snapshot) map[string]map[ipam.NodeID]*report {
+func (k *Keeper) latestReports(local *directory.Snapshot) map[string]map[ipam.NodeID]*report {
 	all := map[string]map[ipam.NodeID]*report{}
 	for name, n := range k.state.Networks {
 		reports := map[ipam.NodeID]*report{}
@@ -266,7 +266,7 @@ func (k *Keeper) latestReports(local *inventory.Snapshot) map[string]map[ipam.No
 }
 
 // updateOwnReport replaces this node's report in reports, if that report has changed.
-func (k *Keeper) updateOwnReport(network string, local *inventory.Snapshot, reports map[ipam.NodeID]*report) {
+func (k *Keeper) updateOwnReport(network string, local *directory.Snapshot, reports map[ipam.NodeID]*report) {
 	self := k.cfg.Node
 	previous := k.previousReport(network, local)
 	own := localReport(self, network, local, previous)
@@ -278,19 +278,19 @@ func (k *Keeper) updateOwnReport(network string, local *inventory.Snapshot, repo
 	if previous != nil && local.DockerErr != nil {
 		own.LeftOut = previous.LeftOut
 	} else {
-		own.LeftOut = findLeftOut(self, local, reports, func(c inventory.Container) *unrouted { return k.unroutedOf(c, network, local) })
+		own.LeftOut = findLeftOut(self, local, reports, func(c directory.Container) *unrouted { return k.unroutedOf(c, network, local) })
 	}
 	if reflect.DeepEqual(own, previous) {
 		reports[self] = previous
 	}
 }
 
-// followInventory starts or stops following this node's containers.
-func (k *Keeper) followInventory(ctx context.Context, src *Sources, wanted bool) {
+// followDirectory starts or stops following this node's containers.
+func (k *Keeper) followDirectory(ctx context.Context, src *Sources, wanted bool) {
 	switch following := k.stopFollowing != nil; {
 	case wanted && !following:
 		k.stopFollowing = spawn(ctx, func(ctx context.Context) {
-			src.Follow(ctx, func(s *inventory.Snapshot) {
+			src.Follow(ctx, func(s *directory.Snapshot) {
 				k.local.Store(s)
 				k.Changed()
 			})

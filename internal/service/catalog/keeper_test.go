@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
-	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -95,12 +95,12 @@ func (n *testNode) start() {
 	n.t.Cleanup(n.stop)
 }
 
-func (n *testNode) connect(containers ...inventory.Container) {
+func (n *testNode) connect(containers ...directory.Container) {
 	n.keeper.Load().Connect(n.t.Context(), Sources{
 		Cluster: n, Unreachable: func(ipam.NodeID) bool { return false }, Removed: func() bool { return false },
-		Follow: func(_ context.Context, publish func(*inventory.Snapshot)) {
+		Follow: func(_ context.Context, publish func(*directory.Snapshot)) {
 			n.follows.Store(true)
-			publish(&inventory.Snapshot{Containers: containers, DockerErr: n.dockerErr})
+			publish(&directory.Snapshot{Containers: containers, DockerErr: n.dockerErr})
 		},
 		Watch: func(ctx context.Context, _ ipam.NodeID, _, network string, each func([]byte) error) error {
 			return errors.Join(net.ErrClosed, n.peer.keeper.Load().ServeReports(ctx, network, each))
@@ -206,7 +206,7 @@ func TestListenAfterDocker(t *testing.T) {
 
 func TestNoPartialListAfterLostReports(t *testing.T) {
 	t.Parallel()
-	if r := localReport(nodeID("a"), "public", &inventory.Snapshot{DockerErr: errors.New("stopped")}, nil); r != nil {
+	if r := localReport(nodeID("a"), "public", &directory.Snapshot{DockerErr: errors.New("stopped")}, nil); r != nil {
 		t.Errorf("a first report without Docker's containers: %+v", r)
 	}
 	a, b := newTestNodes(t)

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/ipam"
 )
@@ -54,13 +54,13 @@ func hasCaddyLabel(labels map[string]string) bool {
 // node's. The function unroutedOf is called for each container that asks Traefik for a route, and may return nil.
 //
 // The result is truncated to fit the size limits. A container has priority if listed containers depend on it.
-func findLeftOut(self ipam.NodeID, now *inventory.Snapshot, reports map[ipam.NodeID]*report, unroutedOf func(inventory.Container) *unrouted) (list []leftOut) {
+func findLeftOut(self ipam.NodeID, now *directory.Snapshot, reports map[ipam.NodeID]*report, unroutedOf func(directory.Container) *unrouted) (list []leftOut) {
 	listed := map[string]bool{}
 	for _, e := range reports[self].Containers {
 		listed[e.ID] = true
 	}
 	uses := usesOf(reports)
-	for _, c := range slices.Concat(now.Containers, now.Outsiders) {
+	for _, c := range now.All() {
 		if listed[containerID(self, c.Key)] {
 			continue
 		}
@@ -129,7 +129,7 @@ func usesOf(reports map[ipam.NodeID]*report) labelUses {
 
 // hostsOf returns the names of a container that the labels use in URLs. A stray copy has no names, and neither has a
 // container that is only in Docker's built-in networks.
-func (u labelUses) hostsOf(c inventory.Container) (hosts []string) {
+func (u labelUses) hostsOf(c directory.Container) (hosts []string) {
 	if isInNetwork := c.PlainEngine || len(c.Networks) > 0; c.Stray || !isInNetwork {
 		return nil
 	}

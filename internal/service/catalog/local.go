@@ -8,9 +8,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/service/dockerapi"
-	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 )
 
@@ -18,7 +17,7 @@ import (
 //
 // If Docker or containerd did not answer, the gap is filled from the previous report. If the gap cannot be filled, the
 // result is nil: a partial list would make reverse proxies delete routes.
-func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, previous *report) *report {
+func localReport(self ipam.NodeID, network string, now *directory.Snapshot, previous *report) *report {
 	isPartial := now.DockerErr != nil || now.ContainerdErr != nil
 	if isPartial && previous == nil {
 		return nil
@@ -29,7 +28,7 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 	}
 	var entries []entry
 	for _, c := range now.Containers {
-		switch owner := (events.Key{Namespace: c.Namespace, ID: c.Mode.Container()}); {
+		switch owner := c.MainKey(); {
 		case c.Stray:
 		case inNetwork[owner]:
 			e := newEntry(self, c, netip.Addr{})
@@ -56,14 +55,14 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 
 // unanswered returns the last known containers of each engine (Docker or containerd) that is not answering. It takes
 // them from r, the previous report. A container is left out if its address has been reassigned.
-func (r *report) unanswered(self ipam.NodeID, now *inventory.Snapshot) (entries []entry) {
+func (r *report) unanswered(self ipam.NodeID, now *directory.Snapshot) (entries []entry) {
 	for _, e := range r.Containers {
 		isUnanswered := now.ContainerdErr != nil
 		if e.Docker {
 			isUnanswered = now.DockerErr != nil || now.DockerMayStart
 		}
 		lease, isLeased := now.Leases[e.Address]
-		isReused := isLeased && containerID(self, lease.Owner) != e.ID
+		isReused := isLeased && containerID(self, events.Key{Namespace: lease.Owner.Namespace, ID: lease.Owner.ID}) != e.ID
 		if isUnanswered && !isReused {
 			e.Stale = e.Address.IsValid() && !lease.Attached
 			if e.Stale {
@@ -75,8 +74,8 @@ func (r *report) unanswered(self ipam.NodeID, now *inventory.Snapshot) (entries 
 	return entries
 }
 
-func newEntry(self ipam.NodeID, c inventory.Container, address netip.Addr) entry {
-	e := entry{Docker: c.Namespace == dockerstate.Namespace, Container: dockerapi.Container{
+func newEntry(self ipam.NodeID, c directory.Container, address netip.Addr) entry {
+	e := entry{Docker: c.IsDocker(), Container: dockerapi.Container{
 		ID: containerID(self, c.Key), Name: c.Name, Image: c.Image, ImageID: c.ImageID, State: dockerState(c.State, address.IsValid()),
 		Health: string(c.Health), ExitCode: c.ExitCode, Created: c.Created.UTC(), Since: c.Since.UTC(),
 	}}
@@ -122,7 +121,7 @@ func dockerState(state api.ServiceState, attached bool) string {
 	case api.ServiceCreated:
 		return dockerapi.Created
 	case api.ServiceRestarting:
-		// The inventory still reports "restarting" for some seconds after the container is running again.
+		// The directory still reports "restarting" for some seconds after the container is running again.
 		if attached {
 			return dockerapi.Running
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/service/proxies"
 )
 
@@ -15,7 +15,7 @@ const entryPointTime = 3 * time.Second
 
 // localTraefik caches whether a Traefik of this machine reads Docker's own socket, because finding that out scans all processes.
 type localTraefik struct {
-	snapshot    *inventory.Snapshot // the snapshot for which readsDocker is valid
+	snapshot    *directory.Snapshot // the snapshot for which readsDocker is valid
 	readsDocker bool
 	// recheckAt is the time of a second scan, which finds a Traefik whose container had only just started. It is zero if
 	// no such scan is due.
@@ -23,7 +23,7 @@ type localTraefik struct {
 }
 
 // update scans the processes if the snapshot is new, or if the second scan is due. local may be nil.
-func (l *localTraefik) update(local *inventory.Snapshot, dockerSocket string, now time.Time) {
+func (l *localTraefik) update(local *directory.Snapshot, dockerSocket string, now time.Time) {
 	isNew, isDue := l.snapshot != local, !l.recheckAt.IsZero() && !now.Before(l.recheckAt)
 	if !isNew && !isDue {
 		return

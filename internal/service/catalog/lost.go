@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
-	"stellar.io/stellar/internal/service/inventory"
 )
 
 // lostReports lists the networks whose saved reports could not be read.
@@ -53,7 +53,7 @@ func (l lostReports) equal(other lostReports) bool {
 // A stopped dockerd may never start, so it must not hold up the node's very first report. In that case the result is an
 // empty report, which is safe because no proxy has routes to the node yet. If the saved reports were lost, such routes
 // may exist, so the result stays nil.
-func (k *Keeper) previousReport(network string, local *inventory.Snapshot) *report {
+func (k *Keeper) previousReport(network string, local *directory.Snapshot) *report {
 	previous := k.state.Reports[network][k.cfg.Node]
 	neverReported := previous == nil && !k.state.Lost.includes(network)
 	onlyDockerIsStopped := errors.Is(local.DockerErr, dockerstate.ErrStopped) && local.ContainerdErr == nil

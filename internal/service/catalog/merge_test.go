@@ -13,10 +13,11 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/workload"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/service/dockerapi"
-	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore/holder"
 )
 
 var testMembers = []member{
@@ -25,15 +26,15 @@ var testMembers = []member{
 }
 
 // running returns a running Docker container in the default network. The container and its service have the same name.
-func running(name, address string) inventory.Container {
-	return inventory.Container{
-		Key: events.Key{Namespace: "moby", ID: derivedID(name)}, Status: inventory.Status{State: api.ServiceRunning}, Name: name, Service: name,
+func running(name, address string) directory.Container {
+	return directory.Container{
+		Key: events.Key{Namespace: "moby", ID: derivedID(name)}, Status: directory.Status{State: api.ServiceRunning}, Name: name, Service: name,
 		Networks: []string{ipam.DefaultNetwork}, Addresses: map[string]netip.Addr{ipam.DefaultNetwork: netip.MustParseAddr(address)},
 	}
 }
 
-func reportOf(containers ...inventory.Container) *report {
-	return localReport("node", ipam.DefaultNetwork, &inventory.Snapshot{Containers: containers}, nil)
+func reportOf(containers ...directory.Container) *report {
+	return localReport("node", ipam.DefaultNetwork, &directory.Snapshot{Containers: containers}, nil)
 }
 
 // inputOf returns the input for the socket of node a, on which the network is not a connected one.
@@ -50,8 +51,8 @@ func TestMerge(t *testing.T) {
 	forger := db
 	forger.Labels = map[string]string{nodeLabel: "a"}
 	withoutDockerd := func(owner events.Key, attached bool) *report {
-		leases := map[netip.Addr]inventory.Lease{there.Addresses[ipam.DefaultNetwork]: {Owner: owner, Attached: attached}}
-		now := &inventory.Snapshot{DockerErr: errors.New("stopped"), Leases: leases}
+		leases := map[netip.Addr]holder.Lease{there.Addresses[ipam.DefaultNetwork]: {Owner: ipam.Owner{Namespace: owner.Namespace, ID: owner.ID}, Attached: attached}}
+		now := &directory.Snapshot{DockerErr: errors.New("stopped"), Leases: leases}
 		return localReport("b", ipam.DefaultNetwork, now, reportOf(there, db))
 	}
 	for _, c := range []struct {
@@ -105,7 +106,7 @@ func TestUnreachableLabel(t *testing.T) {
 
 func TestReportLimits(t *testing.T) {
 	t.Parallel()
-	var containers []inventory.Container
+	var containers []directory.Container
 	for i := range 70 {
 		c := running(fmt.Sprint("c", i), "10.1.0.2")
 		c.Created, c.Labels = time.Unix(int64(i), 0), map[string]string{"auth": strings.Repeat("secret", 10_000)}
@@ -144,8 +145,8 @@ func TestDockerAddress(t *testing.T) {
 	web.DockerAddresses = map[string]netip.Prefix{ipam.DefaultNetwork: address}
 	own := reportOf(web)
 	withoutDockerd := func(attached bool) *report {
-		leases := map[netip.Addr]inventory.Lease{web.Addresses[ipam.DefaultNetwork]: {Owner: web.Key, Attached: attached}}
-		return localReport("a", ipam.DefaultNetwork, &inventory.Snapshot{DockerErr: errors.New("stopped"), Leases: leases}, own)
+		leases := map[netip.Addr]holder.Lease{web.Addresses[ipam.DefaultNetwork]: {Owner: ipam.Owner{Namespace: web.Namespace, ID: web.ID}, Attached: attached}}
+		return localReport("a", ipam.DefaultNetwork, &directory.Snapshot{DockerErr: errors.New("stopped"), Leases: leases}, own)
 	}
 	saved := state{BootID: "first", Reports: map[string]map[ipam.NodeID]*report{ipam.DefaultNetwork: {"a": own}}}
 	data, encodeErr := json.Marshal(own)

@@ -8,12 +8,12 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/ipam"
 )
 
 // labelled adds labels of the form KEY=VALUE to a container. Each key gets the prefix "traefik.".
-func labelled(c inventory.Container, labels string) inventory.Container {
+func labelled(c directory.Container, labels string) directory.Container {
 	c.Labels = map[string]string{}
 	for label := range strings.FieldsSeq(labels) {
 		key, value, _ := strings.Cut(label, "=")
@@ -46,7 +46,7 @@ func TestMissingMiddleware(t *testing.T) {
 		reports := map[ipam.NodeID]*report{
 			"a": reportOf(labelled(running("vault", "10.1.0.2"), c.app), labelled(running("proxy", "10.1.0.3"), c.listed)), "b": reportOf(),
 		}
-		now := &inventory.Snapshot{Outsiders: []inventory.Container{labelled(running("gatekeeper", "10.1.1.2"), c.outsider)}}
+		now := &directory.Snapshot{Outsiders: []directory.Container{labelled(running("gatekeeper", "10.1.1.2"), c.outsider)}}
 		sent, err := json.Marshal(report{LeftOut: findLeftOut("b", now, reports, isServedElsewhere)})
 		received, decodeErr := decodeReport(sent)
 		if err := errors.Join(err, decodeErr); err != nil {
@@ -97,7 +97,7 @@ func TestLeftOutLoginIsNotReplaced(t *testing.T) {
 			"a": reportOf(labelled(running("vault", "10.1.0.2"), login+"ann")),
 			"b": reportOf(labelled(running("films", "10.1.1.2"), "http.routers.films.middlewares=sso")),
 		}
-		now := &inventory.Snapshot{Outsiders: []inventory.Container{labelled(running("gatekeeper", "10.1.1.3"), login+users)}}
+		now := &directory.Snapshot{Outsiders: []directory.Container{labelled(running("gatekeeper", "10.1.1.3"), login+users)}}
 		reports["b"].LeftOut = findLeftOut("b", now, reports, isServedElsewhere)
 		in := inputOf(reports, "")
 		in.isConnected = true
@@ -118,7 +118,7 @@ func TestLeftOutLoginServerIsNotReplaced(t *testing.T) {
 	}
 	private := running("authelia", "10.1.1.3")
 	private.Networks, private.PlainEngine = nil, true
-	reports["b"].LeftOut = findLeftOut("b", &inventory.Snapshot{Outsiders: []inventory.Container{private}}, reports, isServedElsewhere)
+	reports["b"].LeftOut = findLeftOut("b", &directory.Snapshot{Outsiders: []directory.Container{private}}, reports, isServedElsewhere)
 	in := inputOf(reports, "")
 	in.isConnected = true
 	out := in.merge()
@@ -130,4 +130,4 @@ func TestLeftOutLoginServerIsNotReplaced(t *testing.T) {
 	}
 }
 
-func isServedElsewhere(inventory.Container) *unrouted { return nil }
+func isServedElsewhere(directory.Container) *unrouted { return nil }

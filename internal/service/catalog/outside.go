@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -8,9 +9,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/procfs"
-	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/service/proxies"
 )
 
@@ -55,31 +55,31 @@ func (k *Keeper) outsideChecks(n networkOutcome, readers []proxies.Proxy) (check
 
 // containerOutside finds the container that owns the network namespace of a process with the given cgroups. It reports
 // whether that container is known to have no access.
-func containerOutside(cgroups []string, local *inventory.Snapshot, access networkAccess) (_ inventory.Container, isOutside bool) {
-	all := slices.Concat(local.Containers, local.Outsiders)
-	i := slices.IndexFunc(all, func(c inventory.Container) bool { return procfs.IsCgroupOf(cgroups, c.ID) })
+func containerOutside(cgroups []string, local *directory.Snapshot, access networkAccess) (_ directory.Container, isOutside bool) {
+	all := local.All()
+	i := slices.IndexFunc(all, func(c directory.Container) bool { return procfs.IsCgroupOf(cgroups, c.ID) })
 	if i < 0 {
-		return inventory.Container{}, false
+		return directory.Container{}, false
 	}
 	c, found := mainOf(all[i], local)
 	if !found {
-		return inventory.Container{}, false
+		return directory.Container{}, false
 	}
 	// A container of ctr without any network may have joined another network namespace by its path.
-	hasKnownNetworks := c.Namespace == dockerstate.Namespace || c.PlainEngine || len(c.Networks) > 0
+	hasKnownNetworks := c.IsDocker() || c.PlainEngine || len(c.Networks) > 0
 	hasAccess := slices.ContainsFunc(c.Networks, func(name string) bool { return slices.Contains(access.from, name) })
 	return c, hasKnownNetworks && !hasAccess
 }
 
 // joinFix returns the next step that brings a local container into the network.
-func (in listInput) joinFix(c inventory.Container, node string, local *inventory.Snapshot, access networkAccess) string {
+func (in listInput) joinFix(c directory.Container, node string, local *directory.Snapshot, access networkAccess) string {
 	network, steps := in.network.Name, stepsFor(c, local)
-	if c.Namespace != dockerstate.Namespace {
+	if !c.IsDocker() {
 		return steps.fix(c.Name, node, network)
 	}
-	ownName, isInOwnDocker := dockerNameOf(network, local)
+	ownName, isInOwnDocker := local.DockerNetworks()[network]
 	if isInOwnDocker || access.isManaged {
-		steps.DockerNetwork = ownName
+		steps.DockerNetwork = cmp.Or(ownName, network)
 	} else if otherName := in.reportedDockerName(); otherName != "" {
 		return fmt.Sprintf("on node %s: stellar docker connect %s", node, shellescape.Quote(otherName))
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/bridgepin"
-	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 )
 
@@ -46,7 +46,7 @@ func TestSavedAddressOfRestartedContainer(t *testing.T) {
 	a.start()
 	a.connect(db, web)
 	pins := slices.Clone(pinner.onHost[:2])
-	for i, c := range []inventory.Container{db, web} {
+	for i, c := range []directory.Container{db, web} {
 		pins[i].Container = containerID(a.cfg.Node, c.Key)[:12]
 	}
 	expectPinned(pins)

@@ -12,15 +12,15 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
-	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/testx/traefiktest"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
 // startNodes runs the keepers of the nodes a and b with their containers, and returns node a.
-func startNodes(t *testing.T, own, other []inventory.Container) *testNode {
+func startNodes(t *testing.T, own, other []directory.Container) *testNode {
 	a, b := newTestNodes(t)
 	for _, n := range []*testNode{a, b} {
 		n.switchOn()
@@ -55,7 +55,7 @@ func awaitPage(t *testing.T, proxy *traefiktest.Traefik, host, path, want string
 
 // appWithAdmin returns a container of node b with the routers open, for a host name, and admin, for its path /admin. The
 // routers' names get the host name as a prefix, also in the given labels.
-func (lab traefikLab) appWithAdmin(host, labels string) inventory.Container {
+func (lab traefikLab) appWithAdmin(host, labels string) directory.Container {
 	routers := fmt.Sprintf("http.routers.open.rule=Host(`%s`) http.routers.admin.rule=Host(`%[1]s`)&&PathPrefix(`/admin`) ", host)
 	return lab.webServer("b", host, strings.ReplaceAll(routers+labels, "routers.", "routers."+host+"-"))
 }
@@ -77,13 +77,13 @@ var droppedRouters = []struct{ host, labels, finding string }{
 func TestDroppedRouterRefuses(t *testing.T) {
 	t.Parallel()
 	lab := newTraefikLab(t)
-	apps := []inventory.Container{
+	apps := []directory.Container{
 		lab.appWithAdmin("sound", "http.routers.admin.middlewares=shared@file"), lab.appWithAdmin("dashboard", "http.routers.open.service=api@internal"),
 	}
 	for _, c := range droppedRouters {
 		apps = append(apps, lab.appWithAdmin(c.host, c.labels))
 	}
-	a := startNodes(t, []inventory.Container{lab.webServer("a", "own", "http.routers.own.service=api@internal")}, apps)
+	a := startNodes(t, []directory.Container{lab.webServer("a", "own", "http.routers.own.service=api@internal")}, apps)
 	const file = "http: {middlewares: {shared: &login {headers: {customRequestHeaders: {Login: ann}}}%s}}"
 	proxy := lab.startTraefik(a.socket(), fmt.Sprintf(file, ""), "--api")
 	awaitPage(t, proxy, "sound", "/admin", "sound@b ann")
@@ -119,7 +119,7 @@ func TestRuleOfOtherVersionRefuses(t *testing.T) {
 	t.Parallel()
 	lab := newTraefikLab(t)
 	const login = " http.routers.admin.middlewares=login http.middlewares.login.headers.customrequestheaders.login=ann"
-	a := startNodes(t, nil, []inventory.Container{
+	a := startNodes(t, nil, []directory.Container{
 		lab.appWithAdmin("v2", "http.routers.admin.rule=Host(`v2`)&&PathPrefix(`/admin`,`/x`)"+login),
 		lab.appWithAdmin("v3", "http.routers.admin.rule=Host(`v3`)&&PathRegexp(`^/admin`)"+login),
 	})
@@ -136,7 +136,7 @@ func TestRuleOfOtherVersionRefuses(t *testing.T) {
 func TestConflictsFollowDefaultRule(t *testing.T) {
 	t.Parallel()
 	lab := newTraefikLab(t)
-	site := func(node, name, host, labels string) inventory.Container {
+	site := func(node, name, host, labels string) directory.Container {
 		c := lab.webServer(node, name, "enable=true "+labels)
 		c.Labels["site"] = host
 		return c
@@ -145,7 +145,7 @@ func TestConflictsFollowDefaultRule(t *testing.T) {
 	public.State = api.ServiceStopped
 	// The built-in rule of the second container is longer than its real rule. Its guard must still have the lower priority.
 	guarded := site("b", "guarded-app", "g", "http.routers.g.middlewares=zip http.middlewares.zip.compress=true")
-	a := startNodes(t, []inventory.Container{public}, []inventory.Container{site("b", "private", "wiki", ""), guarded})
+	a := startNodes(t, []directory.Container{public}, []directory.Container{site("b", "private", "wiki", ""), guarded})
 	const conflict = "the router private of private on node b has the same rule as the router public"
 	// With this delay, Traefik keeps the first list that it gets. That list must follow the rule already.
 	proxy := lab.startTraefik(a.socket(), "", "--providers.docker.defaultrule=Host(`{{index .Labels \"site\"}}`)", "--providers.providersthrottleduration=1h")

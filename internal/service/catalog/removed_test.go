@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/service/traefik"
 	"stellar.io/stellar/ipam"
 )
@@ -20,7 +20,7 @@ func TestRemovedNamesakeKeepsItsRoute(t *testing.T) {
 	moved := labelled(running("blog", "10.1.0.2"), "http.routers.blog.rule=Host(`blog.test`)")
 	k, now := New(Config{Listeners: noStore{}}), time.Now()
 	k.state.Networks = map[string]network{name: {Members: testMembers}}
-	step := func(what string, later time.Duration, wantDiary bool, own ...inventory.Container) {
+	step := func(what string, later time.Duration, wantDiary bool, own ...directory.Container) {
 		t.Helper()
 		now = now.Add(later)
 		k.state.Reports = map[string]map[ipam.NodeID]*report{name: {"a": reportOf(own...), "b": reportOf(diary)}}

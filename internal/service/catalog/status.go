@@ -14,13 +14,13 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
-	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/service/traefik"
 )
 
 // problems returns the reasons why the container list on a network's discovery socket is incomplete or may be stale.
-func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error) (list []api.Check) {
+func (k *Keeper) problems(n network, local *directory.Snapshot, socketErr error) (list []api.Check) {
 	if socketErr != nil {
 		list = append(list, problem("check that "+k.cfg.RunDir+" is writable; the agent retries by itself", "cannot open the socket: %v", socketErr))
 	}
@@ -50,7 +50,7 @@ func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error)
 
 // dockerProblems says why this node's report may be wrong about Docker's containers. The argument `own` is that report,
 // or nil. A stopped dockerd is not reported if it has no containers in the cluster.
-func dockerProblems(local *inventory.Snapshot, own *report) []api.Check {
+func dockerProblems(local *directory.Snapshot, own *report) []api.Check {
 	const text = "Docker's containers on this node may be out of date: %v"
 	listsDocker := own != nil && slices.ContainsFunc(own.Containers, func(e entry) bool { return e.Docker })
 	needsDocker := own == nil || listsDocker

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/service/dockerapi"
-	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/traefiktest"
 	"stellar.io/stellar/internal/testx/wait"
@@ -92,11 +92,11 @@ func TestStoppedContainerOpensNoPath(t *testing.T) {
 		central    = " http.middlewares.central.headers.customrequestheaders.login=ben"
 	)
 	lab := newTraefikLab(t)
-	withAdminPath := func(name, middlewares, definitions string) inventory.Container {
+	withAdminPath := func(name, middlewares, definitions string) directory.Container {
 		const routers = "http.routers.%[1]s.rule=Host(`%[1]s`) http.routers.%[1]s-admin.rule=Host(`%[1]s`)&&Path(`/admin`) http.routers.%[1]s-admin.middlewares=%[2]s"
 		return lab.webServer("a", name, fmt.Sprintf(routers, name, middlewares)+definitions)
 	}
-	stopped := func(name, labels string) inventory.Container {
+	stopped := func(name, labels string) directory.Container {
 		c := lab.webServer("a", name, labels)
 		c.State = api.ServiceStopped
 		return c
@@ -138,7 +138,7 @@ func newTraefikLab(t *testing.T) traefikLab {
 }
 
 // webServer returns a container whose port answers with its name, its node and the request's header "Login".
-func (lab traefikLab) webServer(node, name, labels string) inventory.Container {
+func (lab traefikLab) webServer(node, name, labels string) directory.Container {
 	server := &httptest.Server{Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, name+"@"+node)
 		if login := r.Header.Get("Login"); login != "" {

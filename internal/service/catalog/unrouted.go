@@ -8,8 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/workload"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
-	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/service/netmode"
 )
 
@@ -43,7 +42,7 @@ type unrouted struct {
 }
 
 // unroutedOf returns the value of leftOut.Unrouted for a local container that asks for a route outside the given network.
-func (k *Keeper) unroutedOf(c inventory.Container, network string, local *inventory.Snapshot) *unrouted {
+func (k *Keeper) unroutedOf(c directory.Container, network string, local *directory.Snapshot) *unrouted {
 	hasDiscovery := func(name string) bool {
 		_, found := k.state.Networks[name]
 		return found
@@ -58,53 +57,37 @@ func (k *Keeper) unroutedOf(c inventory.Container, network string, local *invent
 	if main.Key != c.Key {
 		steps.Service, steps.Main, steps.MainService = c.Service, main.Name, main.Service
 	}
-	if c.Namespace != dockerstate.Namespace {
+	if !c.IsDocker() {
 		return &steps
 	}
 	if k.localTraefik.readsDocker {
 		return nil
 	}
-	steps.DockerNetwork, _ = dockerNameOf(network, local)
+	steps.DockerNetwork = cmp.Or(local.DockerNetworks()[network], network)
 	return &steps
 }
 
 // mainOf returns the local container whose network namespace c uses. That is c itself unless c is a sidecar.
-func mainOf(c inventory.Container, local *inventory.Snapshot) (main inventory.Container, found bool) {
+func mainOf(c directory.Container, local *directory.Snapshot) (main directory.Container, found bool) {
 	if c.Mode.Container() == "" {
 		return c, true
 	}
-	for _, other := range slices.Concat(local.Containers, local.Outsiders) {
+	for _, other := range local.All() {
 		if c.Mode.Joins(other.ID, other.Name) {
 			return other, other.Mode.Container() == ""
 		}
 	}
-	return inventory.Container{}, false
+	return directory.Container{}, false
 }
 
 // stepsFor describes a local container that is to join a network. It leaves DockerNetwork unset.
-func stepsFor(c inventory.Container, local *inventory.Snapshot) unrouted {
-	isSidecar := func(other inventory.Container) bool { return other.Mode.Joins(c.ID, c.Name) }
-	steps := unrouted{Service: c.Service, HasSidecars: slices.ContainsFunc(local.Containers, isSidecar) || slices.ContainsFunc(local.Outsiders, isSidecar)}
+func stepsFor(c directory.Container, local *directory.Snapshot) unrouted {
+	isSidecar := func(other directory.Container) bool { return other.Mode.Joins(c.ID, c.Name) }
+	steps := unrouted{Service: c.Service, HasSidecars: slices.ContainsFunc(local.All(), isSidecar)}
 	if c.Mode.IsBuiltIn() {
 		steps.Mode = c.Mode
 	}
 	return steps
-}
-
-// dockerNameOf returns the name that a Stellar network has in this machine's Docker. If the snapshot shows no such Docker
-// network, it returns the Stellar network's own name.
-func dockerNameOf(network string, local *inventory.Snapshot) (name string, found bool) {
-	for _, name := range slices.Sorted(maps.Keys(local.Connections)) {
-		if local.Connections[name] == network {
-			return name, true
-		}
-	}
-	for _, c := range local.Containers {
-		if name := c.DockerNetworks[network]; name != "" {
-			return name, true
-		}
-	}
-	return network, false
 }
 
 // fix returns the steps that add a container to the network.

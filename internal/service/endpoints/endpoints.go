@@ -9,13 +9,12 @@ import (
 	"errors"
 	"slices"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
@@ -38,7 +37,7 @@ func (b *Backend) Endpoints(context.Context) ([]api.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := p.Agent.Endpoints()
+	list := p.Directory.Endpoints()
 	out := make([]api.Endpoint, 0, len(list))
 	for _, e := range list {
 		out = append(out, b.describeWithNotice(p, e))
@@ -70,9 +69,9 @@ func whySilent(err error) string {
 }
 
 // describeWithNotice is like Describe, but the reason also says why the container is not ready.
-func (b *Backend) describeWithNotice(p *service.Parts, e agent.Endpoint) api.Endpoint {
+func (b *Backend) describeWithNotice(p *service.Parts, e directory.Endpoint) api.Endpoint {
 	out := Describe(b.Name, e)
-	switch notice := p.DNSNotice(e.Owner, e.Address); {
+	switch notice := p.Directory.Notice(e); {
 	case out.Reason == "":
 		out.Reason = notice
 	case notice != "":
@@ -82,7 +81,7 @@ func (b *Backend) describeWithNotice(p *service.Parts, e agent.Endpoint) api.End
 }
 
 // Describe returns an endpoint of a node as the API has it.
-func Describe(node string, e agent.Endpoint) api.Endpoint {
+func Describe(node string, e directory.Endpoint) api.Endpoint {
 	dnsName := ""
 	if e.Address.IsValid() {
 		dnsName = zone.FullName(e.DNSName(), e.Key.ID, e.Network)
@@ -92,29 +91,8 @@ func Describe(node string, e agent.Endpoint) api.Endpoint {
 		Node: node, Ifname: e.Ifname, HostIfname: e.HostIfname, State: string(e.State), Ready: string(e.Grade),
 		Source: e.Source, Reason: e.Reason, Since: e.Since, Name: e.Name,
 		IPv6Address: e.IPv6Address, IPv6Reason: e.IPv6Reason,
-		Ports: append(DescribePorts(e.Ports, e.IPv6Ports), DescribePorts(e.DockerPorts, nil)...), DockerAddress: e.DockerAddress,
+		Ports: append(directory.DescribePorts(e.Ports, e.IPv6Ports), directory.DescribePorts(e.DockerPorts, nil)...), DockerAddress: e.DockerAddress,
 	}
-}
-
-// DescribePorts lists ports as ranges. IPv6 clients reach all ports of a range, or none.
-func DescribePorts(ports, ipv6 []publish.Port) []api.PublishedPort {
-	open := make(map[publish.Port]bool, len(ipv6))
-	for _, p := range ipv6 {
-		open[p] = true
-	}
-	out := []api.PublishedPort{}
-	for _, r := range publish.Ranges(ports) {
-		for i, p := range r.Ports() {
-			if last := len(out) - 1; i > 0 && out[last].IPv6 == open[p] {
-				out[last].Count++
-				continue
-			}
-			out = append(out, api.PublishedPort{
-				Protocol: p.ProtocolName(), HostAddress: p.Address(), HostPort: int(p.HostPort), ContainerPort: int(p.Container), Count: 1, Reach: p.Reach(), IPv6: open[p],
-			})
-		}
-	}
-	return out
 }
 
 // Endpoint implements server.Endpoints.
@@ -123,7 +101,7 @@ func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.Endpoint
 	if err != nil {
 		return api.EndpointDetail{}, err
 	}
-	e, ok := Find(p.Agent, ref)
+	e, ok := Find(p.Directory, ref)
 	if !ok {
 		return api.EndpointDetail{}, api.Errorf(api.CodeNotFound, "no endpoint of container %s", ref)
 	}
@@ -150,17 +128,17 @@ func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.Endpoint
 }
 
 // Find returns the endpoint that a resolved ref names; of several, the first.
-func Find(a *agent.Agent, ref api.EndpointRef) (agent.Endpoint, bool) {
-	if all := FindAll(a, ref); len(all) > 0 {
+func Find(d *directory.Directory, ref api.EndpointRef) (directory.Endpoint, bool) {
+	if all := FindAll(d, ref); len(all) > 0 {
 		return all[0], true
 	}
-	return agent.Endpoint{}, false
+	return directory.Endpoint{}, false
 }
 
 // FindAll returns the endpoints that a resolved ref names. A container's only endpoint has no
 // interface name while it has no link, and fits any.
-func FindAll(a *agent.Agent, ref api.EndpointRef) []agent.Endpoint {
-	return a.EndpointsWith(func(e *agent.Endpoint) bool {
+func FindAll(d *directory.Directory, ref api.EndpointRef) []directory.Endpoint {
+	return d.EndpointsWith(func(e *directory.Endpoint) bool {
 		return e.Key.Namespace == ref.Namespace && e.Key.ID == ref.Container &&
 			(ref.Ifname == "" || e.Ifname == "" || e.Ifname == ref.Ifname) && (ref.Network == "" || e.Network == ref.Network)
 	})
@@ -177,14 +155,14 @@ func (b *Backend) RepairEndpoint(ctx context.Context, ref api.EndpointRef) (api.
 	}
 	key := events.Key{Namespace: ref.Namespace, ID: ref.Container}
 	_, seq, _ := p.Agent.Events(0)
-	before, ok := Find(p.Agent, ref)
+	before, ok := Find(p.Directory, ref)
 	if !ok || !p.Agent.Repair(key) {
 		return api.Repair{}, api.Errorf(api.CodeNotFound, "no endpoint of container %s", ref)
 	}
 	if err := p.Agent.Idle(ctx, key); err != nil {
 		return api.Repair{}, err
 	}
-	e, ok := Find(p.Agent, ref)
+	e, ok := Find(p.Directory, ref)
 	if !ok {
 		return api.Repair{}, api.Errorf(api.CodeNotFound, "container %s no longer exists", ref)
 	}
@@ -193,9 +171,9 @@ func (b *Backend) RepairEndpoint(ctx context.Context, ref api.EndpointRef) (api.
 		repaired = append(repaired, string(before.State)+" → "+string(e.State))
 	}
 	news, _, _ := p.Agent.Events(seq)
-	all := FindAll(p.Agent, api.EndpointRef{Namespace: ref.Namespace, Container: ref.Container}) // the pass repairs them all
+	all := FindAll(p.Directory, api.EndpointRef{Namespace: ref.Namespace, Container: ref.Container}) // the pass repairs them all
 	for _, v := range news {
-		if v.Type == "repair" && slices.ContainsFunc(all, func(o agent.Endpoint) bool { return o.HostIfname == v.Subject }) {
+		if v.Type == "repair" && slices.ContainsFunc(all, func(o directory.Endpoint) bool { return o.HostIfname == v.Subject }) {
 			repaired = append(repaired, v.Message)
 		}
 	}

@@ -100,7 +100,7 @@ func (in Inspector) isPublished(f facts) bool {
 	servesService := func(p publish.Port) bool {
 		return p.Protocol == f.ports.Protocol && p.HostPort == f.ports.First && !p.Host.IsValid()
 	}
-	publishers := in.Parts.Agent.EndpointsWith(func(e *agent.Endpoint) bool { return slices.ContainsFunc(e.Ports, servesService) })
+	publishers := in.Parts.Directory.EndpointsWith(func(e *agent.Endpoint) bool { return slices.ContainsFunc(e.Ports, servesService) })
 	if len(publishers) > 0 {
 		return true
 	}

@@ -1,37 +1,50 @@
 package inventory
 
 import (
+	"maps"
 	"slices"
 
-	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/labelspec"
 	"stellar.io/stellar/internal/base/workload"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/netmode"
 	"stellar.io/stellar/ipam"
 )
 
-// networksOf describes the networks of a Docker container. c is the result of fromDockerListing for l.
-func (s *scan) networksOf(c Container, l dockerstate.Listed) api.ContainerNetworks {
-	out := api.ContainerNetworks{
-		Name: c.Name, Namespace: c.Namespace, Container: c.ID, Project: c.Project, Service: c.Service,
-		Running: l.State == "running", OptedOut: labelspec.Declines(l.Labels[labels.Network], s.networks), Networks: slices.Compact(slices.Sorted(slices.Values(c.Networks))),
-		NetworkMode: reportedMode(c.Mode),
+// containerNetworks describes the networks of Docker's containers, and of the others that share a network namespace.
+func containerNetworks(now *directory.Snapshot, node string) (list []api.ContainerNetworks) {
+	ofDocker := slices.DeleteFunc(now.All(), func(c directory.Container) bool { return !c.IsDocker() })
+	for _, c := range slices.Concat(ofDocker, now.Sharing) {
+		list = append(list, api.ContainerNetworks{
+			Node: node, Local: true, Name: c.Name, Namespace: c.Namespace, Container: c.ID, Project: c.Project, Service: c.Service,
+			Running: c.Running, OptedOut: c.OptedOut, Networks: c.Networks, PlainNetworks: c.PlainNetworks,
+			NetworkMode: reportedMode(c.Mode), Detached: c.Detached,
+		})
 	}
-	for name := range l.NetworkSettings.Networks {
-		inCluster := s.bridges[dockerstate.BridgeName(name)] != "" || s.connections[name] != ""
-		if !isBuiltIn(name) && !inCluster {
-			out.PlainNetworks = append(out.PlainNetworks, name)
-		}
-	}
-	slices.Sort(out.PlainNetworks)
-	return out
+	return list
 }
 
-func isBuiltIn(network string) bool { return workload.NetworkMode(network).IsBuiltIn() }
+// reportedMode returns the value of api.ContainerNetworks.NetworkMode.
+func reportedMode(mode workload.NetworkMode) string {
+	switch {
+	case mode.IsDefaultBridge():
+		return string(workload.ModeBridge)
+	case mode.IsBuiltIn(), mode.Container() != "":
+		return string(mode)
+	}
+	return ""
+}
+
+// dockerNetworkNames returns Docker's name of each connected network, and of each managed network that has containers.
+func dockerNetworkNames(now *directory.Snapshot, node string) (list []api.DockerNetworkName) {
+	names := now.DockerNetworks()
+	for _, network := range slices.Sorted(maps.Keys(names)) {
+		list = append(list, api.DockerNetworkName{Node: node, Network: network, Name: names[network]})
+	}
+	return list
+}
 
 // hasNetwork reports whether the cluster has a network with the given name.
 func hasNetwork(p *service.Parts, name string) (found bool) {

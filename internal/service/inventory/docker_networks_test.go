@@ -1,28 +1,12 @@
 package inventory
 
 import (
-	"encoding/json"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
-
-func TestNetworksOf(t *testing.T) {
-	t.Parallel()
-	s := &scan{connections: map[string]string{"edge": "edge"}, bridges: map[string]string{dockerstate.BridgeName("office"): "office"}}
-	var listed dockerstate.Listed
-	const entry = `{"State": "running", "NetworkSettings": {"Networks": {"edge": {}, "office": {}, "bridge": {}, "diary_default": {}}}}`
-	if err := json.Unmarshal([]byte(entry), &listed); err != nil {
-		t.Fatal(err)
-	}
-	want := api.ContainerNetworks{Namespace: "moby", Running: true, Networks: []string{"edge", "office"}, PlainNetworks: []string{"diary_default"}}
-	if diff := cmp.Diff(want, s.networksOf(s.fromDockerListing(listed), listed)); diff != "" {
-		t.Error(diff)
-	}
-}
 
 func TestVisibleToPeers(t *testing.T) {
 	t.Parallel()

@@ -11,7 +11,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
@@ -20,7 +20,7 @@ import (
 )
 
 // forwardedTo returns the forwarded ports that may lead to a container of the given node.
-func forwardedTo(c Container, node ipam.NodeID, d forwards.Directory) (ports []api.PortForward) {
+func forwardedTo(c directory.Container, node ipam.NodeID, d forwards.Directory) (ports []api.PortForward) {
 	if c.Stray {
 		return nil
 	}
@@ -35,7 +35,7 @@ func forwardedTo(c Container, node ipam.NodeID, d forwards.Directory) (ports []a
 }
 
 // hostOf returns a container's names as the replicated state has them while it runs. It leaves Node and Network unset.
-func hostOf(c Container) zone.Host {
+func hostOf(c directory.Container) zone.Host {
 	label := c.Labels[labels.Service]
 	h := zone.Host{Owner: c.Namespace + "/" + c.ID, Project: c.Project, Marks: zone.Marks{ServiceByLabel: label != ""}}
 	h.Name = zone.NameOf(c.Name, c.ID)
@@ -52,14 +52,19 @@ func hostOf(c Container) zone.Host {
 }
 
 // isOfCtr reports whether neither Docker nor nerdctl has created a container.
-func isOfCtr(c Container) bool {
-	return c.Namespace != dockerstate.Namespace && c.Labels[nerdctlstate.Name] == ""
+func isOfCtr(c directory.Container) bool {
+	return !c.IsDocker() && c.Labels[nerdctlstate.Name] == ""
 }
 
 // StartCommand returns the command that starts a stopped container of a port's target on this node. It returns "" if it
 // finds no such container.
 func (inv *Inventory) StartCommand(ctx context.Context, target ipam.PortTarget) string {
-	all, _ := inv.Collect(ctx, func(project string) bool { return project == target.Project }) // The other engine may have the target.
+	p, err := inv.parts()
+	if err != nil {
+		return ""
+	}
+	// If one engine does not answer, the other may have the target.
+	all := p.Directory.Read(ctx, func(project, _ string) bool { return project == target.Project }).Containers
 	d := forwards.Directory{Machines: []forwards.Machine{{Name: target.Node}}}
 	for _, c := range all {
 		isStopped := !slices.Contains([]api.ServiceState{api.ServiceRunning, api.ServicePaused, api.ServiceUnknown}, c.State)
@@ -70,7 +75,7 @@ func (inv *Inventory) StartCommand(ctx context.Context, target ipam.PortTarget) 
 	return ""
 }
 
-func startCommand(c Container) string {
+func startCommand(c directory.Container) string {
 	if !isOfCtr(c) {
 		return EngineCommand(api.ServiceInstance{Namespace: c.Namespace, Name: c.Name}, "start")
 	}

@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/externaladmin"
@@ -90,48 +91,33 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match func(string) bool, placements []api.Placement) report {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
-	s := inv.newScan(p, match)
-	containers, err := inv.collect(ctx, s)
+	now := p.Directory.Read(ctx, func(project, _ string) bool { return match(project) })
 	var items []api.ServiceInstance
 	projects := p.Networks.Projects()
-	_, directory := p.Forwards.Routes()
-	for _, c := range containers {
+	_, ports := p.Forwards.Routes()
+	for _, c := range now.Containers {
 		if c.Service == "" {
 			continue
 		}
 		items = append(items, api.ServiceInstance{
 			Project: c.Project, Service: c.Service, Name: c.Name, Namespace: c.Namespace, Container: c.ID,
-			State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: s.reasonOf(c), Copy: copyOf(c, projects, placements),
+			State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: cmp.Or(c.Reason, c.Notice), Copy: copyOf(c, projects, placements),
 			Networks: c.Networks, PlainEngine: c.PlainEngine, Stateless: c.Stateless,
-			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: forwardedTo(c, p.Subnet.Node, directory),
+			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: forwardedTo(c, p.Subnet.Node, ports),
 		})
 	}
 	for _, placement := range placements {
 		if placement.Local {
-			items = append(items, withoutContainer(placement, items, err)...)
+			items = append(items, withoutContainer(placement, items, now.Err())...)
 		}
 	}
 	for i := range items {
 		items[i].Node, items[i].Local = inv.node, true
 	}
-	all := slices.Concat(s.inDocker, s.sharedNamespaces(ctx))
-	s.markDetached(all)
-	for i := range all {
-		all[i].Node, all[i].Local = inv.node, true
-	}
-	return report{items: items, docker: all, networks: s.dockerNetworkNames(inv.node)}
+	return report{items: items, docker: containerNetworks(now, inv.node), networks: dockerNetworkNames(now, inv.node)}
 }
 
-// reasonOf returns the reason of a container's state, or else why the container is not ready.
-func (s *scan) reasonOf(c Container) string {
-	reason := c.Reason
-	for _, e := range s.endpoints[c.Key] {
-		reason = cmp.Or(reason, s.DNSNotice(e.Owner, e.Address))
-	}
-	return reason
-}
-
-func copyOf(c Container, saved record.File, placements []api.Placement) api.ServiceCopy {
+func copyOf(c directory.Container, saved record.File, placements []api.Placement) api.ServiceCopy {
 	// Verdict normally uses a container's mounts to tell a stray copy, which stores data, from a stateless replica. The
 	// mounts can be omitted here, because the agent already recorded each stray container when it started.
 	switch saved.Verdict(workload.Container{ID: c.ID, Project: c.Project, Service: c.Service, Networks: c.Networks}, placements) {

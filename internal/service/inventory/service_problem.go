@@ -11,12 +11,10 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/service/netmode"
 )
-
-// reasonNotStarted is the Status.Reason of a container that has no logs, because its program never ran.
-const reasonNotStarted = "Docker cannot start it"
 
 // problemOf returns the `stellar check` finding for a service instance, or nil if the instance has no problem. A
 // finished job or a container that a user has stopped is not a problem. The argument all holds the instances of all nodes.
@@ -46,7 +44,7 @@ func problemOf(s api.ServiceInstance, all []api.ServiceInstance, placements []ap
 			fmt.Sprintf("has a stray copy on %s (container %s); no name or forwarded port leads to the copy, because the data is on %s",
 				s.Node, s.Name, cmp.Or(strings.Join(dataNodes, " and "), "another machine")),
 			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s", shellescape.Quote(s.Service)))
-	case s.State == api.ServiceCrashed && s.Reason == reasonNotStarted:
+	case s.State == api.ServiceCrashed && s.Reason == directory.ReasonNotStarted:
 		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+EngineCommand(s, "start"))
 	case s.State == api.ServiceCrashed:
 		return finding(cause.ServiceCrashed, "has crashed on "+s.Node+exitText(s), logs)

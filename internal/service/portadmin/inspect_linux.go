@@ -163,7 +163,7 @@ func (in inspection) targetAdmits(context.Context) cause.Finding {
 // open those ports on demand.
 func (in inspection) socket(ctx context.Context) cause.Finding {
 	r := in.route
-	all := in.Agent.Endpoints()
+	all := in.Directory.Endpoints()
 	i := slices.IndexFunc(all, func(e agent.Endpoint) bool { return e.Address == r.Container.Addr && e.PID > 0 })
 	if i < 0 || r.Count > 1 {
 		return cause.Finding{}

@@ -226,7 +226,7 @@ func holderOf(ctx context.Context, p *service.Parts, f ipam.PortForward) (string
 }
 
 func containerName(p *service.Parts, o ipam.Owner) string {
-	for _, e := range p.Agent.Endpoints() {
+	for _, e := range p.Directory.Endpoints() {
 		if e.Owner == o && e.Name != "" {
 			return e.Name
 		}

@@ -33,7 +33,8 @@ func (in inspection) wrongTargetPort(ctx context.Context, e agent.Endpoint, name
 	}
 	published := e.Ports
 	if e.Key.Namespace == dockerstate.Namespace {
-		published = slices.Concat(published, in.Docker.PublishedPorts(ctx, e.Key.ID))
+		inspected, _ := in.Directory.Inspect(ctx, e.Key.ID) // It has no ports after an error.
+		published = slices.Concat(published, inspected.RequestedPorts())
 	}
 	return targetPortFinding(in.route.PortForward, slices.Compact(slices.Sorted(slices.Values(listening))), published)
 }

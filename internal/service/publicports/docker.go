@@ -2,46 +2,26 @@ package publicports
 
 import (
 	"context"
-	"maps"
-	"net/netip"
+	"errors"
 	"slices"
-
-	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
-	"stellar.io/stellar/internal/service/endpoints"
 	"stellar.io/stellar/internal/service/proxies"
 )
 
-// dockerContainer is a container in dockerd's listing. It need not be in any of Stellar's networks.
-type dockerContainer struct {
-	dockerstate.Listed
-	Ports []dockerPort
-}
-
-// dockerPort is an exposed port. IP and PublicPort are set if Docker publishes it.
-type dockerPort struct {
-	IP                      string
-	PrivatePort, PublicPort uint16
-	Type                    string
-}
-
-func (c dockerContainer) isStopped() bool {
-	return slices.Contains([]string{"created", "exited", "dead"}, c.State)
-}
-
-// listDocker returns all of Docker's containers. It does not connect to a stopped dockerd, which systemd would start.
-func (s *scan) listDocker(ctx context.Context) (all []dockerContainer) {
+// listDocker returns all of Docker's containers, or records a gap.
+func (s *scan) listDocker(ctx context.Context) []directory.Container {
 	const missing = "so the ports and host names of its containers are missing"
 	node := s.backend.Name
-	if s.backend.Docker.DaemonPID() != "" {
-		if err := s.backend.Docker.Get(ctx, "/containers/json?all=1", "", &all); err != nil {
+	all, err := s.Directory.DockerContainers(ctx)
+	if !errors.Is(err, dockerstate.ErrStopped) {
+		if err != nil {
 			s.addGap(cause.DockerUnreadable, hint.Status("docker").String(), "dockerd on node %s does not answer, "+missing, node)
-			return nil
 		}
 		return all
 	}
@@ -72,7 +52,7 @@ func (s *scan) readSwarmState(ctx context.Context) bool {
 // dockerPorts returns the public ports that Docker publishes.
 func (s *scan) dockerPorts(h host) (ports []api.PublicPort) {
 	for _, c := range s.docker() {
-		public := s.publishedPorts(h, c.Name(), c.published())
+		public := s.publishedPorts(h, c.Name, publishedByDocker(c))
 		if len(public) > 0 && len(s.proxies()) > 0 {
 			netNS := s.dockerNetNS(c)
 			for i, port := range public {
@@ -84,38 +64,21 @@ func (s *scan) dockerPorts(h host) (ports []api.PublicPort) {
 	return ports
 }
 
-func (s *scan) inspectNetNS(ctx context.Context, c dockerContainer) uint64 {
-	inspected, err := s.backend.Docker.Inspect(ctx, c.ID)
+func (s *scan) inspectNetNS(ctx context.Context, c directory.Container) uint64 {
+	inspected, err := s.Directory.Inspect(ctx, c.ID)
 	if err != nil {
 		s.addGap(cause.DockerUnreadable, "docker inspect "+dockerstate.ShortID(c.ID),
-			"node %s cannot inspect %s, so its host names may be missing", s.backend.Name, c.Name())
+			"node %s cannot inspect %s, so its host names may be missing", s.backend.Name, c.Name)
 	}
 	return proxies.NetNSOf(inspected.State.Pid)
 }
 
-// published returns the container's published TCP and UDP ports as ranges. Docker lists a port once for each IP version.
-// A port at both 0.0.0.0 and :: becomes one port without an address.
-func (c dockerContainer) published() []api.PublishedPort {
-	if c.isStopped() {
+// publishedByDocker returns the ports that Docker publishes for a container, as ranges.
+func publishedByDocker(c directory.Container) []api.PublishedPort {
+	if c.IsStopped() {
 		return nil // After a crash of dockerd, a stopped container can still list its former ports.
 	}
-	bound := map[publish.Port]bool{}
-	for _, p := range c.Ports {
-		protocol := map[string]uint8{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP}[p.Type]
-		addr, _ := netip.ParseAddr(p.IP) // An empty IP gives the zero Addr, which means all addresses.
-		if protocol != 0 && p.PublicPort != 0 {
-			bound[publish.Port{Protocol: protocol, HostPort: p.PublicPort, Container: p.PrivatePort}.WithAddress(addr)] = true
-		}
-	}
-	merged := map[publish.Port]bool{}
-	for p := range bound {
-		hasBothFamilies := bound[p.WithAddress(netip.IPv4Unspecified())] && bound[p.WithAddress(netip.IPv6Unspecified())]
-		if hasBothFamilies && p.Family != publish.Both {
-			p.Family = publish.Both
-		}
-		merged[p] = true
-	}
-	all := slices.Collect(maps.Keys(merged))
+	all := c.ListedPorts.Published()
 	ipv6 := slices.DeleteFunc(slices.Clone(all), func(p publish.Port) bool { return !p.ServesIPv6() })
-	return endpoints.DescribePorts(all, ipv6)
+	return directory.DescribePorts(all, ipv6)
 }

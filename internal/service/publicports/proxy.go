@@ -6,7 +6,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/service/endpoints"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/service/proxies"
 	"stellar.io/stellar/internal/service/traefik"
 )
@@ -57,12 +57,12 @@ func (s *scan) hostProxy(port api.PublicPort) *api.Proxy {
 	}
 	found := []*api.Proxy{s.proxyAt(proxies.HostNetNS(), port)}
 	for _, e := range s.endpoints() {
-		for _, inner := range behindPublished(port, endpoints.DescribePorts(e.Ports, e.IPv6Ports)) {
+		for _, inner := range behindPublished(port, directory.DescribePorts(e.Ports, e.IPv6Ports)) {
 			found = append(found, s.proxyAt(netNSOf(e), inner))
 		}
 	}
 	for _, c := range s.docker() {
-		for _, inner := range behindPublished(port, c.published()) {
+		for _, inner := range behindPublished(port, publishedByDocker(c)) {
 			found = append(found, s.proxyAt(s.dockerNetNS(c), inner))
 		}
 	}
@@ -126,7 +126,7 @@ func (s *scan) labelsSeenBy(p proxies.Proxy) (source labelSource) {
 	}
 	for _, c := range s.docker() {
 		source.containers = append(source.containers, traefik.Labelled{
-			Node: s.backend.Name, Name: c.Name(), Labels: c.Labels, ExposesPorts: len(c.Ports) > 0, IsStopped: c.isStopped(),
+			Node: s.backend.Name, Name: c.Name, Labels: c.Labels, ExposesPorts: len(c.ListedPorts) > 0, IsStopped: c.IsStopped(),
 		})
 	}
 	unknown := slices.DeleteFunc(remaining, proxies.IsSocketAt(s.backend.Docker.Socket()))

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/internal/service/proxies"
@@ -20,8 +20,8 @@ import (
 const proxyNetNS = 7
 
 // scanWith returns the scan of a node whose only container is a proxy with the site local.example and these ports.
-func scanWith(proxy proxies.Proxy, ports ...dockerPort) *scan {
-	c := dockerContainer{Ports: ports}
+func scanWith(proxy proxies.Proxy, ports ...dockerstate.ListedPort) *scan {
+	c := directory.Container{ListedPorts: ports}
 	c.Labels = map[string]string{"caddy": "local.example"}
 	const dockerSocket = "/" // Any file can stand for the socket, because only its identity matters.
 	socket, _ := os.Stat(dockerSocket)
@@ -32,9 +32,9 @@ func scanWith(proxy proxies.Proxy, ports ...dockerPort) *scan {
 	return &scan{
 		backend:     &Backend{Name: "home", Docker: dockerstate.NewAPI(dockerSocket), Served: func() []catalog.Served { return nil }},
 		isInSwarm:   func() bool { return false },
-		endpoints:   func() []agent.Endpoint { return nil },
-		docker:      func() []dockerContainer { return []dockerContainer{c} },
-		dockerNetNS: func(dockerContainer) uint64 { return proxyNetNS },
+		endpoints:   func() []directory.Endpoint { return nil },
+		docker:      func() []directory.Container { return []directory.Container{c} },
+		dockerNetNS: func(directory.Container) uint64 { return proxyNetNS },
 		proxies:     func() []proxies.Proxy { return []proxies.Proxy{proxy} },
 	}
 }
@@ -57,16 +57,16 @@ func hostsOf(proxy *api.Proxy) string {
 func TestProxyBehindPublishedPortOfHost(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		published dockerPort
+		published dockerstate.ListedPort
 		forwarded api.PublicPort
 		want      string
 	}{
-		{dockerPort{"0.0.0.0", 443, 443, "tcp"}, portTo(443, 1), "local.example"},
-		{dockerPort{"", 443, 8443, "tcp"}, portTo(8440, 10), "local.example"},
-		{dockerPort{"", 443, 8443, "tcp"}, portTo(443, 1), "no proxy"},
-		{dockerPort{"", 22, 443, "tcp"}, portTo(443, 1), "no proxy"},
-		{dockerPort{"", 443, 443, "udp"}, portTo(443, 1), "no proxy"},
-		{dockerPort{"127.0.0.1", 443, 443, "tcp"}, portTo(443, 1), "no proxy"},
+		{dockerstate.ListedPort{IP: "0.0.0.0", PrivatePort: 443, PublicPort: 443, Type: "tcp"}, portTo(443, 1), "local.example"},
+		{dockerstate.ListedPort{IP: "", PrivatePort: 443, PublicPort: 8443, Type: "tcp"}, portTo(8440, 10), "local.example"},
+		{dockerstate.ListedPort{IP: "", PrivatePort: 443, PublicPort: 8443, Type: "tcp"}, portTo(443, 1), "no proxy"},
+		{dockerstate.ListedPort{IP: "", PrivatePort: 22, PublicPort: 443, Type: "tcp"}, portTo(443, 1), "no proxy"},
+		{dockerstate.ListedPort{IP: "", PrivatePort: 443, PublicPort: 443, Type: "udp"}, portTo(443, 1), "no proxy"},
+		{dockerstate.ListedPort{IP: "127.0.0.1", PrivatePort: 443, PublicPort: 443, Type: "tcp"}, portTo(443, 1), "no proxy"},
 	} {
 		s := scanWith(proxies.Proxy{Program: proxies.Caddy}, tt.published)
 		if got := hostsOf(s.hostProxy(tt.forwarded)); got != tt.want {
@@ -87,7 +87,7 @@ func TestGapsOfProxyWithDockersSocket(t *testing.T) {
 		{proxies.Proxy{Program: proxies.Caddy}, true, "Swarm's services"},
 		{proxies.Proxy{Program: proxies.Traefik, Traefik: complexRule}, false, "cannot evaluate its defaultRule"},
 	} {
-		s := scanWith(tt.proxy, dockerPort{PrivatePort: 80})
+		s := scanWith(tt.proxy, dockerstate.ListedPort{PrivatePort: 80})
 		s.isInSwarm = func() bool { return tt.isInSwarm }
 		if s.proxyAt(proxyNetNS, portTo(80, 1)) == nil || !strings.Contains(fmt.Sprint(s.gaps), tt.want) {
 			t.Errorf("got the gaps %+v, want a proxy and %q", s.gaps, tt.want)

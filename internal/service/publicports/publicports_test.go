@@ -9,6 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/directory"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/ipam"
 )
 
@@ -91,12 +93,12 @@ func TestAdmitsInternet(t *testing.T) {
 
 func TestDockerPortsBecomeRanges(t *testing.T) {
 	t.Parallel()
-	c := dockerContainer{Ports: []dockerPort{{"", 5432, 0, "tcp"}, {"0.0.0.0", 80, 8080, "tcp"}, {"127.0.0.1", 81, 8081, "tcp"}, {"::", 82, 8082, "tcp"}}}
+	c := directory.Container{ListedPorts: []dockerstate.ListedPort{{IP: "", PrivatePort: 5432, PublicPort: 0, Type: "tcp"}, {IP: "0.0.0.0", PrivatePort: 80, PublicPort: 8080, Type: "tcp"}, {IP: "127.0.0.1", PrivatePort: 81, PublicPort: 8081, Type: "tcp"}, {IP: "::", PrivatePort: 82, PublicPort: 8082, Type: "tcp"}}}
 	for port := uint16(10000); port < 13000; port++ { // Docker's limit is higher than Stellar's limit for its own ports.
-		c.Ports = append(c.Ports, dockerPort{"0.0.0.0", port, port, "udp"}, dockerPort{"::", port, port, "udp"})
+		c.ListedPorts = append(c.ListedPorts, dockerstate.ListedPort{IP: "0.0.0.0", PrivatePort: port, PublicPort: port, Type: "udp"}, dockerstate.ListedPort{IP: "::", PrivatePort: port, PublicPort: port, Type: "udp"})
 	}
 	var got []string
-	for _, p := range c.published() {
+	for _, p := range publishedByDocker(c) {
 		got = append(got, fmt.Sprint(p, " ", p.IPv6))
 	}
 	want := []string{

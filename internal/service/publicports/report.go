@@ -8,16 +8,14 @@ import (
 	"strings"
 	"sync"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
-	"stellar.io/stellar/internal/service/endpoints"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/internal/service/proxies"
 	"stellar.io/stellar/ipam"
@@ -30,21 +28,21 @@ type scan struct {
 	// hidesPrivate is true if the report is for a node that is no server. Such a node may read only public host names.
 	hidesPrivate bool
 
-	endpoints   func() []agent.Endpoint
-	docker      func() []dockerContainer
-	dockerNetNS func(dockerContainer) uint64
+	endpoints   func() []directory.Endpoint
+	docker      func() []directory.Container
+	dockerNetNS func(directory.Container) uint64
 	isInSwarm   func() bool
 	proxies     func() []proxies.Proxy
 	gaps        []api.CheckFinding
 }
 
 func (b *Backend) newScan(ctx context.Context, p *service.Parts) *scan {
-	s := &scan{Parts: p, backend: b, hidesPrivate: isFromNonServer(ctx), endpoints: sync.OnceValue(p.Agent.Endpoints)}
-	s.dockerNetNS = func(c dockerContainer) uint64 { return s.inspectNetNS(ctx, c) }
-	s.docker = sync.OnceValue(func() []dockerContainer { return s.listDocker(ctx) })
+	s := &scan{Parts: p, backend: b, hidesPrivate: isFromNonServer(ctx), endpoints: sync.OnceValue(p.Directory.Endpoints)}
+	s.dockerNetNS = func(c directory.Container) uint64 { return s.inspectNetNS(ctx, c) }
+	s.docker = sync.OnceValue(func() []directory.Container { return s.listDocker(ctx) })
 	s.isInSwarm = sync.OnceValue(func() bool { return s.readSwarmState(ctx) })
 	s.proxies = sync.OnceValue(s.findProxies)
-	if !chans.Closed(p.Agent.Settled()) {
+	if !p.Directory.Settled() {
 		s.addGap(cause.ContainerdDown, "stellar status", "node %s has not read its containers yet", b.Name)
 	}
 	return s
@@ -104,8 +102,8 @@ func (s *scan) host() (h host) {
 // forwardedPorts returns the forwarded ports at which this node listens, and those whose target runs here. It reads the
 // ports that the kernel has, which can differ from the replicated state on a node without a leader.
 func (s *scan) forwardedPorts(h host) (ports []api.PublicPort) {
-	routes, directory := s.Forwards.Routes()
-	for _, f := range directory.Ports {
+	routes, forwarded := s.Forwards.Routes()
+	for _, f := range forwarded.Ports {
 		port := forwardedPort(portadmin.Describe(f))
 		var route forwards.Route // It stays zero until the agent has planned the port.
 		if i := slices.IndexFunc(routes, func(r forwards.Route) bool { return r.PortForward == f }); i >= 0 {
@@ -201,7 +199,7 @@ func passesAny(listed external.Ports, port api.PublishedPort) bool {
 	})
 }
 
-func netNSOf(e agent.Endpoint) uint64 {
+func netNSOf(e directory.Endpoint) uint64 {
 	if e.PID > 0 {
 		return proxies.NetNSOf(e.PID)
 	}
@@ -211,7 +209,7 @@ func netNSOf(e agent.Endpoint) uint64 {
 // stellarPorts returns the public ports that Stellar publishes for this node's containers.
 func (s *scan) stellarPorts(h host) (ports []api.PublicPort) {
 	for _, e := range s.endpoints() {
-		for _, port := range s.publishedPorts(h, cmp.Or(e.Name, e.Key.ID), endpoints.DescribePorts(e.Ports, e.IPv6Ports)) {
+		for _, port := range s.publishedPorts(h, cmp.Or(e.Name, e.Key.ID), directory.DescribePorts(e.Ports, e.IPv6Ports)) {
 			port.Proxy = s.proxyAt(netNSOf(e), port)
 			ports = append(ports, port)
 		}

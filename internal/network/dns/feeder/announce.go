@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/directory"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -65,8 +67,13 @@ func (a *Announcer) propose(ctx context.Context, due []ipam.Command) error {
 	return nil
 }
 
+// NamesOf returns the names of a lease as the replicated state is to have them.
+func NamesOf(l directory.Lease) ipam.LeaseNames {
+	return zone.Marks{Connected: l.Connected, ServiceByLabel: l.ServiceByLabel}.AddTo(l.Names)
+}
+
 func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
-	stored, names := s.LeaseNames(l), o.Names
+	stored, names := s.LeaseNames(l), NamesOf(o.Lease)
 	if !o.Known || stored == names {
 		return nil
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/miekg/dns"
 
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/server"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/testx/dnstest"
@@ -36,8 +37,8 @@ func ownerOf(id string) ipam.Owner {
 	return ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: id, Created: 1, Interface: "eth0"}
 }
 
-func endpointAt(id, at string) Endpoint {
-	return Endpoint{Owner: ownerOf(id), Addr: addr(at), Network: ipam.DefaultNetwork, Attached: true, Known: true}
+func endpointAt(id, at string) directory.Lease {
+	return directory.Lease{Owner: ownerOf(id), Addr: addr(at), Network: ipam.DefaultNetwork, Attached: true, Known: true}
 }
 
 // reportOf returns a report of node B with hosts given as NAME=ADDRESS.
@@ -57,7 +58,7 @@ type agentBed struct {
 	server    *server.Server
 	socket    string
 	announcer *Announcer
-	endpoints []Endpoint
+	endpoints []directory.Lease
 	peer      *Report // nil: B is unreachable
 	led       bool
 	caughtUp  bool
@@ -90,7 +91,7 @@ func (b *agentBed) restart() {
 	log := slog.New(slog.DiscardHandler)
 	b.announcer = NewAnnouncer(AnnouncerConfig{
 		Node: nodeA, View: b.View, Logger: log,
-		Endpoints: func() ([]netip.Prefix, []Endpoint) {
+		Endpoints: func() ([]netip.Prefix, []directory.Lease) {
 			return []netip.Prefix{subnetA.Prefix}, slices.Clone(b.endpoints)
 		},
 		Propose: func(_ context.Context, first ipam.Command, more ...ipam.Command) error {
@@ -205,7 +206,7 @@ func (b *agentBed) service(at string) (svc ipam.Service) {
 func TestOwnNamesWithoutLeader(t *testing.T) {
 	t.Parallel()
 	b := newAgentBed(t)
-	b.endpoints = []Endpoint{endpointAt("db", "172.16.0.2")}
+	b.endpoints = []directory.Lease{endpointAt("db", "172.16.0.2")}
 	b.mark("db", "172.16.0.2", ipam.Attached)
 	b.sync()
 	b.want("with a leader", "db=172.16.0.2")
@@ -213,7 +214,7 @@ func TestOwnNamesWithoutLeader(t *testing.T) {
 	b.led = false
 	web := endpointAt("web-1", "172.16.0.4")
 	web.Service, web.Names = "web", ipam.LeaseNames{Aliases: "www", Secondary: "first"}
-	b.endpoints = []Endpoint{endpointAt("db", "172.16.0.3"), web}
+	b.endpoints = []directory.Lease{endpointAt("db", "172.16.0.3"), web}
 	b.sync()
 	all := []string{"db=172.16.0.3", "web-1=172.16.0.4", "web=172.16.0.4", "www=172.16.0.4", "first=172.16.0.4"}
 	b.want("without a leader", all...)
@@ -297,7 +298,7 @@ func TestUnreachablePeer(t *testing.T) {
 func TestPeerSpeaksForOwnSubnets(t *testing.T) {
 	t.Parallel()
 	b := newAgentBed(t)
-	b.endpoints = []Endpoint{endpointAt("db", "172.16.0.2")}
+	b.endpoints = []directory.Lease{endpointAt("db", "172.16.0.2")}
 	r := reportOf("ok=172.16.4.2", "mine=172.16.0.2", "outside=192.0.2.9", "free=172.16.8.2", "not valid=172.16.4.3", "long=172.16.4.4", "moved=172.16.4.5")
 	r.Subnets = append(r.Subnets, subnetA.Prefix, netip.MustParsePrefix("0.0.0.0/0"))
 	long, moved := r.Hosts[addr("172.16.4.4")], r.Hosts[addr("172.16.4.5")]
@@ -320,7 +321,7 @@ func TestSavedZoneOutlivesOlderState(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			b := newAgentBed(t)
-			b.endpoints = []Endpoint{endpointAt("stopped", "172.16.0.2")}
+			b.endpoints = []directory.Lease{endpointAt("stopped", "172.16.0.2")}
 			b.mark("db", "172.16.4.2", ipam.Attached)
 			b.sync()
 			newest := b.state
@@ -332,7 +333,7 @@ func TestSavedZoneOutlivesOlderState(t *testing.T) {
 			}
 
 			b.state, b.led, b.caughtUp = ipam.New(), false, false
-			b.endpoints = []Endpoint{endpointAt("new", "172.16.0.3")}
+			b.endpoints = []directory.Lease{endpointAt("new", "172.16.0.3")}
 			b.restart()
 			if kind != "empty state" {
 				b.form()
@@ -367,7 +368,7 @@ func TestNamesThroughRestore(t *testing.T) {
 	b.state = ipam.New()
 	b.form()
 	b.mark("db", "172.16.4.3", ipam.Attached)
-	b.endpoints = []Endpoint{endpointAt("own", "172.16.0.2")}
+	b.endpoints = []directory.Lease{endpointAt("own", "172.16.0.2")}
 	b.feeder.Applied(nil)
 	b.sync()
 	restored, err := backup.ForRestore(b.state, 7)
@@ -397,7 +398,7 @@ func TestServiceSurvivesAgentRestart(t *testing.T) {
 			t.Errorf("%s: the state has %+v, want %+v", when, got, want)
 		}
 	}
-	b.endpoints = []Endpoint{web}
+	b.endpoints = []directory.Lease{web}
 	b.mark("web-1", at, ipam.Attached)
 	check("new", false)
 	probed(true)
@@ -406,7 +407,7 @@ func TestServiceSurvivesAgentRestart(t *testing.T) {
 	unknown := endpointAt("web-1", at)
 	unknown.Known = false
 	b.restart()
-	b.endpoints = []Endpoint{unknown}
+	b.endpoints = []directory.Lease{unknown}
 	check("containerd is away", true)
 	probed(false)
 	check("the program has ended meanwhile", false)
@@ -414,12 +415,12 @@ func TestServiceSurvivesAgentRestart(t *testing.T) {
 	check("the program is back", true)
 
 	b.restart()
-	b.endpoints = []Endpoint{web}
+	b.endpoints = []directory.Lease{web}
 	check("not probed yet", true)
 	b.endpoints[0].Attached = false
 	check("stopped", false)
 
-	b.endpoints = []Endpoint{endpointAt("web-1", at)}
+	b.endpoints = []directory.Lease{endpointAt("web-1", at)}
 	b.sync()
 	b.want("the labels are removed", "web=")
 	if b.service(at) != (ipam.Service{}) {
@@ -440,7 +441,7 @@ func TestReadinessWithoutLeader(t *testing.T) {
 	b.mark("other", "172.16.0.2", ipam.Attached)
 	other, web := endpointAt("other", "172.16.0.2"), endpointAt("web", at.Addr().String())
 	other.Service, web.Port = "other", at.Port()
-	b.endpoints = []Endpoint{other, web}
+	b.endpoints = []directory.Lease{other, web}
 	var blocked atomic.Bool
 	b.announcer.cfg.Propose = func(ctx context.Context, _ ipam.Command, _ ...ipam.Command) error {
 		blocked.Store(true)
@@ -472,7 +473,7 @@ func TestAnnouncerRepairsState(t *testing.T) {
 	const at = "172.16.0.2"
 	b := newAgentBed(t)
 	b.mark("web-1", at, ipam.Attached)
-	b.endpoints = []Endpoint{endpointAt("web-1", at)}
+	b.endpoints = []directory.Lease{endpointAt("web-1", at)}
 	b.endpoints[0].Service = "web"
 	propose, failures := b.announcer.cfg.Propose, 2
 	b.announcer.cfg.Propose = func(ctx context.Context, first ipam.Command, more ...ipam.Command) error {

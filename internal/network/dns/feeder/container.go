@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -27,23 +28,23 @@ func containerOf(o ipam.Owner) ipam.Owner {
 //
 // Each group is sorted in the order of the container's networks. The saved zone supplies that order until the container's
 // labels have been read.
-func siblings(endpoints []Endpoint, saved map[netip.Addr]zone.Host) map[ipam.Owner][]Endpoint {
-	first, all := make(map[ipam.Owner]int, len(endpoints)), map[ipam.Owner][]Endpoint{}
+func siblings(endpoints []directory.Lease, saved map[netip.Addr]zone.Host) map[ipam.Owner][]directory.Lease {
+	first, all := make(map[ipam.Owner]int, len(endpoints)), map[ipam.Owner][]directory.Lease{}
 	for i := range endpoints {
 		c := containerOf(endpoints[i].Owner)
 		switch j, seen := first[c]; {
 		case !seen:
 			first[c] = i
 		case all[c] == nil:
-			all[c] = []Endpoint{endpoints[j], endpoints[i]}
+			all[c] = []directory.Lease{endpoints[j], endpoints[i]}
 		default:
 			all[c] = append(all[c], endpoints[i])
 		}
 	}
 	for _, list := range all {
-		awaitsLabels := func(e Endpoint) bool { return !e.Known && (e.Attached || !e.Unusable) }
+		awaitsLabels := func(e directory.Lease) bool { return !e.Known && (e.Attached || !e.Unusable) }
 		known := !slices.ContainsFunc(list, awaitsLabels)
-		rank := func(e Endpoint) int {
+		rank := func(e directory.Lease) int {
 			if known {
 				return e.Position
 			}
@@ -52,7 +53,7 @@ func siblings(endpoints []Endpoint, saved map[netip.Addr]zone.Host) map[ipam.Own
 			}
 			return len(list)
 		}
-		slices.SortFunc(list, func(a, b Endpoint) int {
+		slices.SortFunc(list, func(a, b directory.Lease) int {
 			x, y := a.Owner.Interface, b.Owner.Interface // eth2 before eth10
 			return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(len(x), len(y)), cmp.Compare(x, y))
 		})
@@ -66,8 +67,8 @@ func siblings(endpoints []Endpoint, saved map[netip.Addr]zone.Host) map[ipam.Own
 // A network counts if its endpoint is attached or is about to be attached. An unattached endpoint is expected to attach
 // soon, unless it is marked unusable. After an agent restart, only attached endpoints count until the container's
 // labels have been read again.
-func networksOf(all []Endpoint) (networks []string) {
-	unread := slices.ContainsFunc(all, func(e Endpoint) bool { return e.Attached && !e.Known })
+func networksOf(all []directory.Lease) (networks []string) {
+	unread := slices.ContainsFunc(all, func(e directory.Lease) bool { return e.Attached && !e.Known })
 	for _, e := range all {
 		willAttach := !e.Unusable && !unread
 		if (e.Attached || willAttach) && !slices.Contains(networks, e.Network) {
@@ -82,7 +83,7 @@ func networksOf(all []Endpoint) (networks []string) {
 
 // withView returns h with the container's own DNS settings: its networks, links, resolvers and search domains. The parameter
 // all lists the container's endpoints, and search maps addresses to search domains. The caller holds a.refreshing.
-func (a *Announcer) withView(h zone.Host, e Endpoint, all []Endpoint, search map[netip.Addr][]string) zone.Host {
+func (a *Announcer) withView(h zone.Host, e directory.Lease, all []directory.Lease, search map[netip.Addr][]string) zone.Host {
 	h.Networks = networksOf(all)
 	if e.Known {
 		h.Links, h.Resolvers = parseLinks(e.Links), parseResolvers(e, all)
@@ -107,7 +108,7 @@ func (a *Announcer) withView(h zone.Host, e Endpoint, all []Endpoint, search map
 	return h
 }
 
-// parseLinks turns Endpoint.Links into Host.Links. If an alias occurs twice, the first link wins.
+// parseLinks turns Lease.Links into Host.Links. If an alias occurs twice, the first link wins.
 func parseLinks(list string) (links map[string]string) {
 	for _, item := range slices.Backward(ipam.SplitNames(strings.ToLower(list))) {
 		if target, alias, _ := strings.Cut(item, ":"); zone.ValidName(target) && zone.ValidName(alias) {
@@ -120,12 +121,12 @@ func parseLinks(list string) (links map[string]string) {
 	return links
 }
 
-// parseResolvers converts Endpoint.Resolvers to Host.Resolvers. It omits loopback addresses, because the server would reach
+// parseResolvers converts Lease.Resolvers to Host.Resolvers. It omits loopback addresses, because the server would reach
 // the host's loopback instead of the container's. It also omits the container's own addresses, to prevent a forwarding loop.
-func parseResolvers(e Endpoint, all []Endpoint) (servers []netip.Addr) {
+func parseResolvers(e directory.Lease, all []directory.Lease) (servers []netip.Addr) {
 	for _, item := range ipam.SplitNames(e.Resolvers) {
 		a, err := netip.ParseAddr(item)
-		own := a == e.Addr || slices.ContainsFunc(all, func(sibling Endpoint) bool { return sibling.Addr == a })
+		own := a == e.Addr || slices.ContainsFunc(all, func(sibling directory.Lease) bool { return sibling.Addr == a })
 		isLocal := own || a.IsLoopback() || a.IsUnspecified()
 		if err == nil && !isLocal && len(servers) < zone.MaxServers {
 			servers = append(servers, a)

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
+
+	"stellar.io/stellar/internal/directory"
 )
 
 // TestViewSkipsUnusableEndpoints makes one of a container's two endpoints unusable. Once the endpoint's interface is
@@ -16,7 +18,7 @@ import (
 func TestViewSkipsUnusableEndpoints(t *testing.T) {
 	b := newAgentBed(t)
 	b.led = false
-	b.endpoints = []Endpoint{endpointAt("app", "172.16.0.2"), endpointAt("app", "172.20.0.2")}
+	b.endpoints = []directory.Lease{endpointAt("app", "172.16.0.2"), endpointAt("app", "172.20.0.2")}
 	front, back := &b.endpoints[0], &b.endpoints[1]
 	back.Network, back.Owner.Interface, back.Position = "back", "eth1", 1
 	want := func(when string, networks ...string) {
@@ -46,18 +48,18 @@ func TestWhoseFirstQueryWaits(t *testing.T) {
 	const at = "172.16.0.2"
 	for _, c := range []struct {
 		name   string
-		change func(*Endpoint)
+		change func(*directory.Lease)
 		waits  bool
 	}{
-		{"attached without a valid name", func(e *Endpoint) { e.Attached, e.Owner.ID = true, strings.Repeat("x", 70) }, false},
-		{"one network", func(*Endpoint) {}, false},
-		{"unread labels", func(e *Endpoint) { e.Known = false }, true},
-		{"several networks", func(e *Endpoint) { e.Multihomed = true }, true},
-		{"links", func(e *Endpoint) { e.Links = "db:sql" }, true},
-		{"resolvers", func(e *Endpoint) { e.Resolvers = "192.0.2.53" }, true},
-		{"project", func(e *Endpoint) { e.Names.Project = "shop" }, true},
-		{"namespace", func(e *Endpoint) { e.Owner.Namespace = "staging" }, true},
-		{"Docker", func(e *Endpoint) { e.Owner.Namespace = "moby" }, true},
+		{"attached without a valid name", func(e *directory.Lease) { e.Attached, e.Owner.ID = true, strings.Repeat("x", 70) }, false},
+		{"one network", func(*directory.Lease) {}, false},
+		{"unread labels", func(e *directory.Lease) { e.Known = false }, true},
+		{"several networks", func(e *directory.Lease) { e.Multihomed = true }, true},
+		{"links", func(e *directory.Lease) { e.Links = "db:sql" }, true},
+		{"resolvers", func(e *directory.Lease) { e.Resolvers = "192.0.2.53" }, true},
+		{"project", func(e *directory.Lease) { e.Names.Project = "shop" }, true},
+		{"namespace", func(e *directory.Lease) { e.Owner.Namespace = "staging" }, true},
+		{"Docker", func(e *directory.Lease) { e.Owner.Namespace = "moby" }, true},
 	} {
 		b.endpoints = nil
 		b.sync()
@@ -65,7 +67,7 @@ func TestWhoseFirstQueryWaits(t *testing.T) {
 		// timeout by simulating a query. The timeout expires at once, because synctest's clock is in the past.
 		synctest.Test(t, func(*testing.T) { b.server.Zone().AwaitsHost(addr(at)) })
 
-		b.endpoints = []Endpoint{endpointAt("app", at)}
+		b.endpoints = []directory.Lease{endpointAt("app", at)}
 		b.endpoints[0].Attached = false
 		c.change(&b.endpoints[0])
 		b.sync()
@@ -82,8 +84,8 @@ func TestWhoseFirstQueryWaits(t *testing.T) {
 
 func TestParseResolvers(t *testing.T) {
 	t.Parallel()
-	e := Endpoint{Addr: addr("172.16.0.2"), Resolvers: "127.0.0.1,0.0.0.0,172.16.0.2,172.20.0.2,192.0.2.1,192.0.2.2,2001:db8::3,192.0.2.4,"}
-	if got := fmt.Sprint(parseResolvers(e, []Endpoint{e, {Addr: addr("172.20.0.2")}})); got != "[192.0.2.1 192.0.2.2 2001:db8::3]" {
+	e := directory.Lease{Addr: addr("172.16.0.2"), Resolvers: "127.0.0.1,0.0.0.0,172.16.0.2,172.20.0.2,192.0.2.1,192.0.2.2,2001:db8::3,192.0.2.4,"}
+	if got := fmt.Sprint(parseResolvers(e, []directory.Lease{e, {Addr: addr("172.20.0.2")}})); got != "[192.0.2.1 192.0.2.2 2001:db8::3]" {
 		t.Errorf("resolvers of %s: %s", e.Resolvers, got)
 	}
 }
@@ -104,13 +106,13 @@ func TestParseLinks(t *testing.T) {
 func TestViewFollowsLeases(t *testing.T) {
 	b := newAgentBed(t)
 	b.led = false
-	endpoint := func(id, at, network, ifname string, position int) Endpoint {
+	endpoint := func(id, at, network, ifname string, position int) directory.Lease {
 		e := endpointAt(id, at)
 		e.Network, e.Owner.Interface, e.Position, e.Links = network, ifname, position, "DB:sql,"
 		return e
 	}
 	nameless := strings.Repeat("x", 70)
-	b.endpoints = []Endpoint{
+	b.endpoints = []directory.Lease{
 		endpoint("app", "172.16.0.2", "default", "eth0", 1), endpoint("app", "172.20.0.2", "back", "eth1", 0), endpointAt("alone", "172.16.0.3"),
 		endpoint(nameless, "172.16.0.4", "default", "eth0", 0), endpoint(nameless, "172.20.0.4", "back", "eth1", 1),
 	}

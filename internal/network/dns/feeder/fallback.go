@@ -3,6 +3,7 @@ package feeder
 import (
 	"net/netip"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
@@ -32,7 +33,7 @@ func (a *Announcer) SetFallback(addr netip.Addr, id string, names []string, reso
 // withFallback returns h with the settings that SetFallback recorded for the container: the names to leave to Docker's
 // resolver, and the resolvers for external names. Until SetFallback is called for the container, as after an agent
 // restart, these settings come from the saved zone. The caller holds a.refreshing.
-func (a *Announcer) withFallback(h zone.Host, e Endpoint, siblings []Endpoint, set map[netip.Addr]fallback) zone.Host {
+func (a *Announcer) withFallback(h zone.Host, e directory.Lease, siblings []directory.Lease, set map[netip.Addr]fallback) zone.Host {
 	var f fallback
 	if saved := a.saved[e.Addr]; saved.Owner == h.Owner {
 		f.names = saved.FallbackNames
@@ -40,7 +41,7 @@ func (a *Announcer) withFallback(h zone.Host, e Endpoint, siblings []Endpoint, s
 			f.resolvers = saved.Resolvers
 		}
 	}
-	for _, own := range append([]Endpoint{e}, siblings...) {
+	for _, own := range append([]directory.Lease{e}, siblings...) {
 		if have, ok := set[own.Addr]; ok && have.id == e.Owner.ID {
 			f = have
 			break

@@ -3,6 +3,8 @@ package feeder
 import (
 	"slices"
 	"testing"
+
+	"stellar.io/stellar/internal/directory"
 )
 
 func TestFallbackBelongsToItsContainer(t *testing.T) {
@@ -16,13 +18,13 @@ func TestFallbackBelongsToItsContainer(t *testing.T) {
 			t.Errorf("%s: %q, want %q", when, got, want)
 		}
 	}
-	b.endpoints = []Endpoint{endpointAt("c", at.String())}
+	b.endpoints = []directory.Lease{endpointAt("c", at.String())}
 	b.announcer.SetFallback(at, "c", []string{"c", "db"})
 	expect("after SetFallback", "c", "db")
 	b.restart()
 	expect("after the agent's restart", "c", "db")
 	b.announcer.SetFallback(at, "c", []string{"c"})
 	expect("after a change", "c")
-	b.endpoints = []Endpoint{endpointAt("next", at.String())}
+	b.endpoints = []directory.Lease{endpointAt("next", at.String())}
 	expect("for the next container at the address")
 }

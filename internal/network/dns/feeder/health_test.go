@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -12,13 +13,13 @@ import (
 func TestHealthIsReadiness(t *testing.T) {
 	t.Parallel()
 	b := newAgentBed(t)
-	web := Endpoint{
+	web := directory.Lease{
 		Owner: ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "moby", ID: "web", Created: 1, Interface: "eth0"},
 		Addr:  addr("172.16.0.2"), Network: ipam.DefaultNetwork, Attached: true, Known: true, Service: "shop",
 	}
 	report := func(health dockerstate.Health) zone.Host {
 		web.Health = health
-		b.endpoints = []Endpoint{web}
+		b.endpoints = []directory.Lease{web}
 		b.announcer.refresh(true)
 		return b.announcer.Report().Hosts[web.Addr]
 	}
@@ -44,7 +45,7 @@ func TestPausedReplicaIsNotReady(t *testing.T) {
 	b.mark("web1", "172.16.0.2", ipam.Attached)
 	for _, health := range []dockerstate.Health{dockerstate.Healthy, dockerstate.Unhealthy, dockerstate.Healthy} {
 		e.Health = health
-		b.endpoints = []Endpoint{e}
+		b.endpoints = []directory.Lease{e}
 		b.probed(e, true)
 		isPaused := health == dockerstate.Unhealthy
 		lease, _ := b.state.Lease(e.Addr)

@@ -15,6 +15,7 @@ import (
 
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/server"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/testx/dnstest"
@@ -160,7 +161,7 @@ var endpointAddrs = []string{"172.16.0.2", "172.16.0.3", "172.16.0.4", "172.16.0
 // changeEndpoint changes a container of this node. One of them may be in two networks.
 func (c *churn) changeEndpoint() {
 	at := pick(c, endpointAddrs...)
-	i := slices.IndexFunc(c.endpoints, func(e Endpoint) bool { return e.Addr == addr(at) })
+	i := slices.IndexFunc(c.endpoints, func(e directory.Lease) bool { return e.Addr == addr(at) })
 	if i < 0 {
 		e := endpointAt("c-"+zone.AddrLabel(addr(at)), at)
 		if at == "172.31.0.2" {

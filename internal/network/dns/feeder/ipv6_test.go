@@ -6,6 +6,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/testx/dnstest"
 	"stellar.io/stellar/ipam"
@@ -24,7 +25,7 @@ func TestAAAAIsKept(t *testing.T) {
 	}
 	own := endpointAt("own", "172.16.0.2")
 	own.Names.AAAA = true
-	b.endpoints = []Endpoint{own}
+	b.endpoints = []directory.Lease{own}
 	b.mark("own", "172.16.0.2", ipam.Attached)
 	b.mark("db", "172.16.4.2", ipam.Attached)
 	b.apply(ipam.SetIPv6{On: new(true), Prefix: prefix6},

@@ -3,6 +3,7 @@ package feeder
 import (
 	"net/netip"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -10,7 +11,7 @@ import (
 
 // isPlain reports whether the DNS server can answer a new container's queries before the container is in the zone. That
 // is possible if the answers depend only on the container's network.
-func isPlain(h zone.Host, e Endpoint) bool {
+func isPlain(h zone.Host, e directory.Lease) bool {
 	if !e.Known || e.Unusable || e.Multihomed {
 		return false
 	}

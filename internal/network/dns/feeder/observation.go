@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -33,17 +34,17 @@ func (o *observation) add(e *offer) {
 		o.attached[e.Addr] = e
 	} else {
 		o.stopped.Add(e.host)
-		o.pending[e.Addr] = isPlain(e.host, e.Endpoint)
+		o.pending[e.Addr] = isPlain(e.host, e.Lease)
 	}
 }
 
 // isCurrent reports whether o was built from the same subnets, endpoints and probe results, and so can be reused. It
 // returns false while an attached container's labels are unknown. That container's names then depend on the replicated
 // state, which may have changed.
-func (o *observation) isCurrent(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
-	unchanged := func(was *offer, e Endpoint) bool {
+func (o *observation) isCurrent(subnets []netip.Prefix, endpoints []directory.Lease, ready map[target]bool) bool {
+	unchanged := func(was *offer, e directory.Lease) bool {
 		awaitsLabels := e.Attached && !e.Known
-		return was.Endpoint == e && !awaitsLabels
+		return was.Lease == e && !awaitsLabels
 	}
 	return slices.Equal(o.subnets, subnets) && maps.Equal(o.ready, ready) && slices.EqualFunc(o.offers, endpoints, unchanged)
 }
@@ -51,8 +52,8 @@ func (o *observation) isCurrent(subnets []netip.Prefix, endpoints []Endpoint, re
 // offer holds what this node publishes for one endpoint: a DNS entry and a service. Announcer.refresh reuses the offer
 // as long as the endpoint is unchanged, so several snapshots may share it.
 type offer struct {
-	Endpoint
-	siblings []Endpoint
+	directory.Lease
+	siblings []directory.Lease
 	host     zone.Host
 	service  ipam.Service
 
@@ -66,11 +67,11 @@ func (o *offer) target() target { return target{o.Owner, netip.AddrPortFrom(o.Ad
 func (o *offer) lacksProbePath() bool { return !o.Known && o.host.Port != 0 && o.host.HTTPProbe }
 
 // probeHidesNoName reports whether the endpoint has an HTTP probe, but no service for the probe to decide about.
-func (e *Endpoint) probeHidesNoName() bool { return e.ProbePath != "" && e.Service == "" }
+func probeHidesNoName(e *directory.Lease) bool { return e.ProbePath != "" && e.Service == "" }
 
 // applyProbe sets the readiness from the probes' results. A detached endpoint is not ready.
 func (o *offer) applyProbe(ready map[target]bool) {
-	if o.host.Port == 0 || o.probeHidesNoName() {
+	if o.host.Port == 0 || probeHidesNoName(&o.Lease) {
 		return
 	}
 	if is, probed := ready[o.target()]; probed || !o.Attached {
@@ -85,14 +86,14 @@ func (o *offer) applyProbe(ready map[target]bool) {
 
 // validFor reports whether o can be reused for the given inputs. It returns false if the container's labels or
 // readiness are unknown, because o then also depends on the replicated state.
-func (o *offer) validFor(e *Endpoint, siblings []Endpoint, ready map[target]bool, dirty map[netip.Addr]bool) bool {
-	if !e.Known || o.Endpoint != *e || !slices.Equal(o.siblings, siblings) {
+func (o *offer) validFor(e *directory.Lease, siblings []directory.Lease, ready map[target]bool, dirty map[netip.Addr]bool) bool {
+	if !e.Known || o.Lease != *e || !slices.Equal(o.siblings, siblings) {
 		return false
 	}
-	if dirty[e.Addr] || slices.ContainsFunc(siblings, func(s Endpoint) bool { return dirty[s.Addr] }) {
+	if dirty[e.Addr] || slices.ContainsFunc(siblings, func(s directory.Lease) bool { return dirty[s.Addr] }) {
 		return false
 	}
-	if e.Port == 0 || e.probeHidesNoName() {
+	if e.Port == 0 || probeHidesNoName(e) {
 		return true
 	}
 	is, probed := ready[o.target()]

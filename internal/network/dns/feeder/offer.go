@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -28,39 +29,11 @@ const (
 	refreshDivisor, refreshBurst = 10, 20 * time.Millisecond
 )
 
-// Endpoint describes one of this node's leases and the DNS settings of its container. The lease may not have been replicated yet.
-type Endpoint struct {
-	Owner    ipam.Owner
-	Addr     netip.Addr
-	Network  string
-	Hostname string
-	Attached bool
-	// Unusable is true if the endpoint was rejected, has failed, or was taken down by its CNI client. It keeps its lease and
-	// any interface that it already has.
-	Unusable   bool
-	Multihomed bool // The container has requested other networks too.
-	// Known is true once the agent has read the container's labels. Until then the fields below are unset, and the endpoint
-	// keeps its previous names and service.
-	Known     bool
-	Names     ipam.LeaseNames
-	Service   string // If empty, a TCP probe applies to the container's own name, and an HTTP probe to no name.
-	Port      uint16 // the TCP port to probe for readiness, or 0 for no probe
-	ProbePath string // if set, the probe is an HTTP request for this path
-	// Health is Unhealthy for a paused replica of a service. Otherwise it is Docker's health status, if Service is set and
-	// Port is not.
-	Health dockerstate.Health
-	// Position orders the endpoints of one container: 0 for its first network.
-	Position  int
-	Links     string     // NAME:ALIAS, joined by commas
-	Resolvers string     // addresses, joined by commas
-	HostAddr  netip.Addr // see zone.Host.HostAddr
-}
-
 // AnnouncerConfig configures an Announcer.
 type AnnouncerConfig struct {
-	// Endpoints returns this node's subnets and all endpoints in them. Call Announcer.Changed when the result may have
+	// Endpoints returns this node's subnets and all leases in them. Call Announcer.Changed when the result may have
 	// changed. Endpoints is never called from within View.
-	Endpoints func() ([]netip.Prefix, []Endpoint)
+	Endpoints func() ([]netip.Prefix, []directory.Lease)
 	// Local, if set, lists the names of this node's containers. It returns nil while they are unknown. It is called
 	// after Endpoints, so that the server never learns of a client before it knows the names that are reserved for it.
 	Local   func() *zone.Local
@@ -225,7 +198,7 @@ func (a *Announcer) refresh(force bool) *observation {
 			e := &endpoints[i]
 			next, all := last.attached[e.Addr], several[containerOf(e.Owner)]
 			if force || next == nil || !next.validFor(e, all, ready, dirty) {
-				next = &offer{Endpoint: *e, siblings: all}
+				next = &offer{Lease: *e, siblings: all}
 				next.host, next.service = a.describe(s, *e)
 				next.probeSuspended = next.lacksProbePath()
 				next.applyProbe(ready)
@@ -260,7 +233,7 @@ func (a *Announcer) Local() *zone.Local { return a.latest.Load().local }
 
 // describe returns an endpoint's host and service, before probe results are applied. If the labels or the readiness are not
 // known yet, it uses the previous values from the saved zone or the replicated state. The caller holds a.refreshing.
-func (a *Announcer) describe(s *ipam.State, e Endpoint) (zone.Host, ipam.Service) {
+func (a *Announcer) describe(s *ipam.State, e directory.Lease) (zone.Host, ipam.Service) {
 	l := ipam.Lease{Addr: e.Addr, Owner: e.Owner, Node: a.cfg.Node, Hostname: e.Hostname, Subnet: ipam.SubnetKey{Network: e.Network}}
 	before := func() (h zone.Host, service ipam.Service) {
 		var names ipam.LeaseNames
@@ -285,11 +258,11 @@ func (a *Announcer) describe(s *ipam.State, e Endpoint) (zone.Host, ipam.Service
 	if service.Port != 0 {
 		was, _ := before()
 		wasReady := was.Port == e.Port && !was.Unready
-		service.Ready = wasReady || e.probeHidesNoName()
+		service.Ready = wasReady || probeHidesNoName(&e)
 	} else if service.Name != "" && e.Health != dockerstate.Healthy {
 		was, _ := before()
 		service.Ready = e.Health == dockerstate.HealthUnknown && len(was.Services) > 0 && !was.Unready
 	}
-	h, _ := zone.NewHost(l, service, e.Names)
+	h, _ := zone.NewHost(l, service, NamesOf(e))
 	return h, service
 }

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -47,7 +48,7 @@ func TestRefreshEqualsRebuild(t *testing.T) {
 }
 
 // changeInput changes what changeEndpoint does not: fallback names, the saved zone and the state.
-func (c *churn) changeInput(e *Endpoint) {
+func (c *churn) changeInput(e *directory.Lease) {
 	switch c.IntN(4) {
 	case 0:
 		e.Known = c.IntN(4) > 0

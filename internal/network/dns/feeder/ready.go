@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/ipam"
 )
 
@@ -55,19 +56,41 @@ func (a *Announcer) pruneResults(targets map[target]probeSpec) {
 	}
 }
 
-// Notice explains why DNS does not answer as the labels of the endpoint at addr ask, for example because its readiness
-// probe fails. It returns "" if there is nothing to explain, or if the address has another owner.
+// Notice says why the readiness probe of the endpoint at addr fails. It returns "" if there is nothing to explain, or if
+// the address has another owner.
 func (a *Announcer) Notice(owner ipam.Owner, addr netip.Addr) string {
 	o := a.latest.Load().attached[addr]
 	if o == nil || o.Owner != owner {
 		return ""
 	}
+	if failure := a.probeFailure(o); failure != "" {
+		return "not ready: " + failure
+	}
+	return ""
+}
+
+// NotReady returns "" if DNS counts the endpoint at addr as ready, and otherwise the reason.
+func (a *Announcer) NotReady(owner ipam.Owner, addr netip.Addr) string {
+	switch o := a.latest.Load().attached[addr]; {
+	case o == nil || o.Owner != owner:
+		return "it is not in DNS yet"
+	case !o.host.Unready:
+		return ""
+	case o.host.Port != 0:
+		return a.probeFailure(o)
+	case o.Health == dockerstate.Unhealthy:
+		return "its health check does not pass"
+	}
+	return "its health is not known yet"
+}
+
+// probeFailure says why an attached endpoint does not pass its probe, or returns "".
+func (a *Announcer) probeFailure(o *offer) string {
 	a.mu.Lock()
 	failure := a.failures[o.target()]
 	a.mu.Unlock()
-	failsProbe := o.host.Port != 0 && o.host.Unready
-	if failure != "" || failsProbe {
-		return "not ready: " + cmp.Or(failure, "no probe has passed yet")
+	if o.host.Port != 0 && o.host.Unready {
+		return cmp.Or(failure, "no probe has passed yet")
 	}
-	return ""
+	return failure
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/ipam"
 )
 
@@ -18,21 +19,21 @@ func failureUnless(passes bool) string {
 const standbyAddr = "172.16.0.2"
 
 // standby returns an endpoint with an alias, a named port and an HTTP probe.
-func standby(service string) Endpoint {
+func standby(service string) directory.Lease {
 	e := endpointAt("pg2", standbyAddr)
 	e.Service, e.Port, e.ProbePath = service, 8008, "/primary"
 	e.Names = ipam.LeaseNames{Aliases: "pg", Ports: "sql:5432", HTTPProbe: true}
 	return e
 }
 
-func targetOf(e Endpoint) target { return target{e.Owner, netip.AddrPortFrom(e.Addr, e.Port)} }
+func targetOf(e directory.Lease) target { return target{e.Owner, netip.AddrPortFrom(e.Addr, e.Port)} }
 
-func (b *agentBed) probed(e Endpoint, passes bool) {
+func (b *agentBed) probed(e directory.Lease, passes bool) {
 	b.announcer.setReady(b.t.Context(), targetOf(e), failureUnless(passes))
 	b.sync()
 }
 
-func (b *agentBed) wantNotice(e Endpoint, want string) {
+func (b *agentBed) wantNotice(e directory.Lease, want string) {
 	b.t.Helper()
 	if got := b.announcer.Notice(e.Owner, e.Addr); got != want {
 		b.t.Errorf("the notice is %q, want %q", got, want)
@@ -42,7 +43,7 @@ func (b *agentBed) wantNotice(e Endpoint, want string) {
 func TestHTTPProbeDecidesOnlyAboutTheService(t *testing.T) {
 	t.Parallel()
 	b, e := newAgentBed(t), standby("db")
-	b.endpoints = []Endpoint{e}
+	b.endpoints = []directory.Lease{e}
 	b.mark("pg2", standbyAddr, ipam.Attached)
 	b.sync()
 	b.want("not probed", "db=", "pg2="+standbyAddr, "pg="+standbyAddr)
@@ -61,7 +62,7 @@ func TestHTTPProbeDecidesOnlyAboutTheService(t *testing.T) {
 func TestHTTPProbeWithoutServiceHidesNoName(t *testing.T) {
 	t.Parallel()
 	b, e := newAgentBed(t), standby("")
-	b.endpoints = []Endpoint{e}
+	b.endpoints = []directory.Lease{e}
 	b.mark("pg2", standbyAddr, ipam.Attached)
 	b.sync()
 	b.want("not probed", "pg2="+standbyAddr, "pg="+standbyAddr)
@@ -75,14 +76,14 @@ func TestHTTPProbeWithoutServiceHidesNoName(t *testing.T) {
 func TestStandbyGetsNoTCPProbe(t *testing.T) {
 	t.Parallel()
 	b, e := newAgentBed(t), standby("db")
-	b.endpoints = []Endpoint{e}
+	b.endpoints = []directory.Lease{e}
 	b.mark("pg2", standbyAddr, ipam.Attached)
 	b.probed(e, false)
 
 	unread := endpointAt("pg2", standbyAddr)
 	unread.Known = false
 	b.restart()
-	b.endpoints = []Endpoint{unread}
+	b.endpoints = []directory.Lease{unread}
 	wantSuspended := func(when string) {
 		o := b.announcer.refresh(false)
 		if spec := o.targets[targetOf(e)]; !spec.suspended {
@@ -94,7 +95,7 @@ func TestStandbyGetsNoTCPProbe(t *testing.T) {
 	wantSuspended("by the saved zone")
 	b.want("labels unread", "db=", "pg="+standbyAddr)
 
-	b.endpoints = []Endpoint{e}
+	b.endpoints = []directory.Lease{e}
 	o := b.announcer.refresh(false)
 	if spec := o.targets[targetOf(e)]; spec != (probeSpec{attached: true, path: "/primary"}) {
 		t.Errorf("labels read: the probe is %+v", spec)

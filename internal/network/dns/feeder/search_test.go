@@ -4,13 +4,14 @@ import (
 	"slices"
 	"testing"
 
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 func TestSearchListSurvivesAgentRestart(t *testing.T) {
 	t.Parallel()
 	b := newAgentBed(t)
-	b.endpoints = []Endpoint{endpointAt("c", "172.16.0.2")}
+	b.endpoints = []directory.Lease{endpointAt("c", "172.16.0.2")}
 	b.sync()
 	b.announcer.SetSearch(addr("172.16.0.2"), append(zone.Search("default"), "Team.example", "not..valid"))
 	for range 2 {

@@ -1,4 +1,4 @@
-package inventory
+package directory
 
 import (
 	"cmp"
@@ -18,9 +18,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// containerdContainers returns the containers of nerdctl, ctr and other direct clients of containerd.
-func (s *scan) containerdContainers(ctx context.Context) (list []Container, err error) {
-	names := s.Agent.Containers()
+// addContainerd adds the containers of nerdctl, ctr and other direct clients of containerd. After an error, it adds none.
+func (s *scan) addContainerd(ctx context.Context, now *Snapshot) error {
+	names := s.Names()
 	// Just after a restart, the agent's container list can be incomplete. The network endpoints are already known, so
 	// use them to add the missing containers.
 	for key, own := range s.endpoints {
@@ -28,38 +28,70 @@ func (s *scan) containerdContainers(ctx context.Context) (list []Container, err 
 			names[key] = ""
 		}
 	}
+	var covered []Container
+	read := map[events.Key]Container{}
 	for key, name := range names {
 		if !s.mayCover(key, name) {
 			continue
 		}
-		record, err := s.Containerd.Look(ctx, key)
+		c, err := s.look(ctx, key)
+		if err == nil && s.covers(c) {
+			c.Labels, err = s.cfg.Containerd.AllLabels(ctx, key)
+		}
 		if errors.Is(err, events.ErrNotFound) {
 			continue
 		}
 		if err != nil {
-			return list, err
+			return err
 		}
-		if record.Docker != nil {
-			continue
-		}
-		c := s.fromContainerd(&record)
-		if c.Mode != "" {
-			s.sharing = append(s.sharing, c)
-		}
+		read[key] = c
 		if s.covers(c) {
-			list = append(list, s.complete(c))
+			covered = append(covered, c)
 		}
 	}
-	return list, nil
+	now.Containers, now.Sharing = append(now.Containers, covered...), s.sharing(ctx, read)
+	return nil
 }
 
-// mayCover reports whether a container might belong in the inventory. This cheap check saves lookups in containerd.
+// look reads a container from containerd, with only the labels that the agent uses. It does not find Docker's containers.
+func (s *scan) look(ctx context.Context, key events.Key) (Container, error) {
+	record, err := s.cfg.Containerd.Look(ctx, key)
+	if err != nil {
+		return Container{}, err
+	}
+	if record.Docker != nil {
+		return Container{}, events.ErrNotFound
+	}
+	return s.complete(s.fromContainerd(&record)), nil
+}
+
+// sharing returns Snapshot.Sharing, given the containers that the scan has read.
+func (s *scan) sharing(ctx context.Context, read map[events.Key]Container) []Container {
+	found := map[events.Key]Container{}
+	for key, c := range read {
+		if c.Mode != "" {
+			found[key] = c
+		}
+		if c.Mode.Container() == "" {
+			continue
+		}
+		if main, wasRead := read[c.MainKey()]; wasRead {
+			found[main.Key] = main
+		} else if main, err := s.look(ctx, c.MainKey()); err == nil { // The main container may have been removed.
+			found[main.Key] = main
+		}
+	}
+	return slices.DeleteFunc(slices.Collect(maps.Values(found)), func(c Container) bool { return !c.Running })
+}
+
+// mayCover reports whether a container might belong in the Snapshot. This cheap check saves lookups in containerd.
 func (s *scan) mayCover(key events.Key, name string) bool {
 	if dockerstate.PlainNamespace(key.Namespace) == dockerstate.Namespace {
 		return false
 	}
 	if own := s.endpoints[key]; len(own) > 0 {
-		return !own[0].NamesKnown || s.match(own[0].Names.Project)
+		label, isKnown := serviceLabelOf(own)
+		return !isKnown || s.wanted(own[0].Names.Project, label)
 	}
 	// Only containers created by nerdctl or Docker have a name.
 	return name != ""
@@ -71,7 +103,8 @@ func (s *scan) fromContainerd(record *events.Container) Container {
 		Key: record.Key, Status: containerdStatus(record), Name: cmp.Or(label(nerdctlstate.Name), record.ID),
 		Image: record.Image, Created: record.Created, Labels: record.Labels, PlainEngine: record.CNI && !labelspec.Declines(label(labels.Network), s.networks),
 	}
-	c.Stateless = len(record.WritableMounts) == 0
+	c.Running, c.Stateless = c.State == api.ServiceRunning, len(record.WritableMounts) == 0
+	c.ServiceLabel = cmp.Or(label(labels.Service), record.Annotations[labels.Service])
 	c.Project, c.Service = nerdctlstate.ComposeService(label)
 	var exposed map[string]struct{}
 	// If the label is missing, Unmarshal fails and the port list stays empty.
