@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
@@ -234,21 +233,15 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	endpoints := p.Directory.Endpoints()
 	for _, e := range endpoints {
 		g.MACs[e.Address] = e.MAC
-		if e.RejectCode != "" || e.State == agent.StateRetrying {
-			g.Unattached = append(g.Unattached, check.Unattached{Who: e.Key.String(), Name: e.Name, Reason: e.Reason, Code: e.RejectCode, Retrying: e.State == agent.StateRetrying})
-		}
 		for _, r := range publish.Ranges(e.Ports) {
 			if !r.ServesIPv4() {
 				continue
 			}
 			g.Published = append(g.Published, check.Published{Who: e.Key.String(), Name: e.Name, Address: e.Address, HostIfname: e.HostIfname, Range: r})
 		}
-		if conf := e.ResolvConf; conf.State == agent.ResolvConfFailed {
-			g.ResolvConfs = append(g.ResolvConfs, check.ResolvConf{Who: e.Key.String(), Name: e.Name, Reason: conf.Reason, Remedy: conf.Remedy})
-		}
 	}
 	g.Docker = b.dockerFacts(ctx, p, endpoints)
-	g.Sidecars = sidecarFacts(p.Agent.DetachedSidecars())
+	g.Members, g.Sidecars = endpoints, p.Directory.DetachedSidecars()
 	g.Names = containerNames(endpoints, g.Facts)
 	g.Placements, g.Adopted = p.Networks.Placements(), p.Networks.Projects().Adopted
 	b.knownPorts(p, &g.Facts)

@@ -107,20 +107,6 @@ func sampleAddresses(s *ipam.State) map[string][]netip.Addr {
 	return samples
 }
 
-func sidecarFacts(list []agent.DetachedSidecar) (out []check.Sidecar) {
-	for _, s := range list {
-		client := "nerdctl"
-		if s.Docker {
-			client = "docker"
-		} else if s.Key.Namespace != "default" {
-			client += " --namespace " + s.Key.Namespace
-		}
-		name := labels.Printable(s.Name)
-		out = append(out, check.Sidecar{Who: s.Key.String(), Name: name, Owner: labels.Printable(s.Owner), Restart: client + " restart", RestartErr: s.RestartErr})
-	}
-	return out
-}
-
 // containerNames maps NAMESPACE/ID to the name that Docker or nerdctl has given the container.
 func containerNames(endpoints []agent.Endpoint, f check.Facts) map[string]string {
 	names := map[string]string{}
@@ -131,7 +117,7 @@ func containerNames(endpoints []agent.Endpoint, f check.Facts) map[string]string
 		names[e.Key.String()] = e.Name
 	}
 	for _, s := range f.Sidecars {
-		names[s.Who] = s.Name
+		names[s.Key.String()] = labels.Printable(s.Name)
 	}
 	return names
 }

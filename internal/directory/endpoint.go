@@ -31,6 +31,9 @@ func (d *Directory) EndpointsWith(wanted func(*Endpoint) bool) []Endpoint {
 // Notice says why an endpoint's readiness probe fails, or returns "".
 func (d *Directory) Notice(e Endpoint) string { return d.cfg.Readiness.Notice(e.Owner, e.Address) }
 
+// DetachedSidecars returns the sidecars that have lost their network, and that the agent cannot repair.
+func (d *Directory) DetachedSidecars() []agent.DetachedSidecar { return d.cfg.Agent.DetachedSidecars() }
+
 // Names returns the keys of all containers in containerd, with the names that nerdctl or Docker has given them.
 func (d *Directory) Names() map[events.Key]string { return d.cfg.Agent.Containers() }
 

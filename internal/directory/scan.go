@@ -46,7 +46,7 @@ func (d *Directory) newScan(wanted Filter) *scan {
 		key := plainKey(e.Key)
 		s.endpoints[key] = append(s.endpoints[key], e)
 	}
-	for _, sidecar := range d.cfg.Agent.DetachedSidecars() {
+	for _, sidecar := range d.DetachedSidecars() {
 		s.detached[plainKey(sidecar.Key)] = true
 	}
 	return s

@@ -4,11 +4,13 @@ import (
 	"net/netip"
 	"time"
 
+	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/host"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/feature"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/inuse"
@@ -57,20 +59,19 @@ type Facts struct {
 	Uplinks  []string // that lead to other nodes, and out
 	Arrivals []string // of them, those by which packets come in
 	host.Snapshot
-	Endpoints   []netsetup.Endpoint
-	Beside      []netsetup.Endpoint   // those of other networks, which are on no bridge although the node has one
-	MACs        map[netip.Addr]string // of the containers, as the agent knows them; without one it is not judged
-	Insides     []Inside              // of the containers that run, as far as an agent knows them
-	ResolvConfs []ResolvConf          // containers that should have Stellar's and do not
-	Names       map[string]string     // the engines' names of the containers, by NAMESPACE/ID
-	Docker      Docker
-	Sidecars    []Sidecar
-	Placements  []api.Placement  // of the whole cluster
-	Adopted     []record.Service // the services that this agent has recorded by itself
-	Unattached  []Unattached
-	Published   []Published     // ports of the host that lead to containers
-	Shadowed    []Shadowed      // programs that listen there
-	Forwarding  map[string]bool // of the bridge, or the hosts' ends, and the uplinks
+	Endpoints  []netsetup.Endpoint
+	Beside     []netsetup.Endpoint   // those of other networks, which are on no bridge although the node has one
+	MACs       map[netip.Addr]string // of the containers, as the agent knows them; without one it is not judged
+	Insides    []Inside              // of the containers that run, as far as an agent knows them
+	Members    []directory.Endpoint  // the endpoints as the agent knows them, also the rejected ones
+	Names      map[string]string     // the engines' names of the containers, by NAMESPACE/ID
+	Docker     Docker
+	Sidecars   []agent.DetachedSidecar
+	Placements []api.Placement  // of the whole cluster
+	Adopted    []record.Service // the services that this agent has recorded by itself
+	Published  []Published      // ports of the host that lead to containers
+	Shadowed   []Shadowed       // programs that listen there
+	Forwarding map[string]bool  // of the bridge, or the hosts' ends, and the uplinks
 
 	Tunnel     string          // the device to nodes on other links, which says what it carries; "": none
 	Tunnels    []cause.Finding // what keeps packets from nodes on other links

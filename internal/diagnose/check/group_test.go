@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/routes"
 )
 
@@ -46,6 +49,7 @@ func TestUnconnectedDockerNetworks(t *testing.T) {
 
 func TestOneFindingForOneCause(t *testing.T) {
 	t.Parallel()
+	keyOf := func(id string) events.Key { return events.Key{Namespace: "moby", ID: id} }
 	for _, tt := range []struct {
 		name     string
 		add      func(f *Facts, name string) // adds one of three victims
@@ -53,13 +57,13 @@ func TestOneFindingForOneCause(t *testing.T) {
 		fix      string
 	}{
 		{"a missing network", func(f *Facts, name string) {
-			f.Unattached = append(f.Unattached, Unattached{Who: name, Code: "network", Reason: "no network front"})
+			f.Members = append(f.Members, directory.Endpoint{Key: keyOf(name), RejectCode: "network", Reason: "no network front"})
 		}, 1, ""},
 		{"three missing networks", func(f *Facts, name string) {
-			f.Unattached = append(f.Unattached, Unattached{Who: name, Code: "network", Reason: "no network " + name})
+			f.Members = append(f.Members, directory.Endpoint{Key: keyOf(name), RejectCode: "network", Reason: "no network " + name})
 		}, 3, ""},
 		{"a restarted VPN", func(f *Facts, name string) {
-			f.Sidecars = append(f.Sidecars, Sidecar{Who: name, Name: name, Owner: "vpn", Restart: "docker restart"})
+			f.Sidecars = append(f.Sidecars, agent.DetachedSidecar{Key: keyOf(name), Name: name, Owner: "vpn", Docker: true})
 		}, 1, "docker restart x y z"},
 		{"Docker is ignored", func(f *Facts, name string) {
 			f.Docker.Ignored = true
@@ -73,7 +77,8 @@ func TestOneFindingForOneCause(t *testing.T) {
 			f.Docker.Nameless = append(f.Docker.Nameless, Nameless{Who: "moby/" + name, Name: name, Problem: "refused"})
 		}, 1, "docker restart x y z"},
 		{"a full disk keeps resolv.conf from being written", func(f *Facts, name string) {
-			f.ResolvConfs = append(f.ResolvConfs, ResolvConf{Who: name, Reason: "no space left"})
+			failure := agent.ResolvConf{State: agent.ResolvConfFailed, Reason: "no space left"}
+			f.Members = append(f.Members, directory.Endpoint{Key: keyOf(name), ResolvConf: failure})
 		}, 1, "stellar endpoint repair --all"},
 		{"flushed routes", func(f *Facts, name string) {
 			subnet := netip.PrefixFrom(netip.AddrFrom4([4]byte{172, 16, name[0], 0}), 24)
