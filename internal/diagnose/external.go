@@ -33,7 +33,7 @@ func (b *Backend) externalSide(ctx context.Context, p *parts, spec api.TraceSide
 		rules, _ := hostfacts.Filters(ctx, -1) // `stellar check` names the rules that cannot be read.
 		return rules
 	})
-	findings := externalcheck.Inspector{Parts: p.Parts, Node: b.id.Name, Firewall: rules}.Inspect(ctx, s, ports)
+	findings := externalcheck.Inspector{External: p.External, Directory: p.Directory, Node: b.id.Name, Firewall: rules}.Inspect(ctx, s, ports)
 	return trace.ExternalSide(b.id.Name, s.Name, findings, externalcheck.Summary(s, ports)), nil
 }
 

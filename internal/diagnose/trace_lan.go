@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/lan"
 	"stellar.io/stellar/internal/linux/natns"
+	"stellar.io/stellar/internal/service/externalcheck"
 	"stellar.io/stellar/internal/service/portadmin"
 )
 
@@ -96,7 +97,7 @@ func (b *Backend) lanSide(ctx context.Context, p *parts, s api.TraceSideSpec) ap
 		l.Network = n.Name
 	}
 	if neighbour.IsSilent() {
-		l.Macvlan = p.ExplainMacvlan(ctx, b.id.Name, address, l.Network)
+		l.Macvlan = externalcheck.ExplainMacvlan(ctx, p.Directory, b.id.Name, address, l.Network)
 	}
 	return l.Side()
 }

@@ -42,6 +42,7 @@ type Containerd interface {
 	Look(context.Context, events.Key) (events.Container, error)
 	AllLabels(context.Context, events.Key) (map[string]string, error)
 	Ignored(namespace string) bool
+	DockerContainers(context.Context) ([]events.Container, error)
 	DockerNames() ([]dockerstate.Names, bool)
 }
 

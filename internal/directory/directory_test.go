@@ -150,6 +150,10 @@ func (f fakeSources) Look(_ context.Context, key events.Key) (events.Container, 
 	return f.n.records[key], f.n.containerdErr
 }
 
+func (f fakeSources) DockerContainers(context.Context) ([]events.Container, error) {
+	return nil, f.n.containerdErr
+}
+
 func (f fakeSources) AllLabels(_ context.Context, key events.Key) (map[string]string, error) {
 	return f.n.records[key].Labels, f.n.containerdErr
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"slices"
@@ -67,6 +68,24 @@ func (d *Directory) Inspect(ctx context.Context, id string) (dockerstate.Inspect
 		return dockerstate.Inspected{}, dockerstate.ErrStopped
 	}
 	return d.dockerd.Inspect(ctx, id)
+}
+
+// DockerNetworkOf returns the name of a Stellar network in this machine's Docker. If no Docker network is connected to
+// it or managed for it, the name is the network's own.
+func (d *Directory) DockerNetworkOf(network string) (name string, found bool) {
+	connections := d.Connections()
+	for _, name := range slices.Sorted(maps.Keys(connections)) {
+		if connections[name] == network {
+			return name, true
+		}
+	}
+	return network, d.cfg.DockerBridges()[dockerstate.BridgeName(network)] == network
+}
+
+// RunsDockerContainers reports whether containerd has containers of Docker, which outlive dockerd with live-restore.
+func (d *Directory) RunsDockerContainers(ctx context.Context) (bool, error) {
+	running, err := d.cfg.Containerd.DockerContainers(ctx)
+	return len(running) > 0, err
 }
 
 // hasDocker reports whether Docker is installed on this machine.

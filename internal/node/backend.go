@@ -16,7 +16,6 @@ import (
 	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/diagnose"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/networks"
@@ -90,7 +89,7 @@ var (
 func (n *Node) newBackends() backends {
 	member := ofMember(n, func(m *cluster.Member) *membership.Member { return m.Member })
 	ready := of(n, func(p *parts) *service.Parts { return &p.Parts })
-	endpointBackend := &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, LocalDockerNetworks: n.ListDockerNetworks}
+	endpointBackend := &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, endpointParts), LocalDockerNetworks: n.ListDockerNetworks}
 	adminParts := func(m *cluster.Member) *admin.Parts {
 		p := m.AdminParts()
 		p.DockerAdvice = endpointBackend.ReleaseAdvice
@@ -109,8 +108,8 @@ func (n *Node) newBackends() backends {
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, ready),
 		endpointBackend: endpointBackend,
 		eventBackend:    &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
-		portBackend:     n.newPortBackend(ready),
-		publicBackend:   &publicports.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Docker: dockerstate.NewAPI(n.opts.Config.Docker.Address), Served: n.catalog.Served},
+		portBackend:     n.newPortBackend(),
+		publicBackend:   n.newPublicBackend(),
 		externalBackend: &externaladmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},
 		healthBackend: &health.Backend{
@@ -128,6 +127,10 @@ func (n *Node) newBackends() backends {
 		clientBackend:    clients.New(n.id.ID, of(n, clientParts)),
 		inventoryBackend: inventory.New(n.id.Name, ready),
 	}
+}
+
+func endpointParts(p *parts) *endpoints.Parts {
+	return &endpoints.Parts{Member: p.Member.Member, Directory: p.Directory, Networks: p.Networks, Agent: p.Agent, Net: p.Net}
 }
 
 func clientParts(p *parts) *clients.Parts {

@@ -6,11 +6,12 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/directory"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/forwards"
-	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/portadmin"
+	"stellar.io/stellar/internal/service/publicports"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -19,12 +20,26 @@ import (
 func readFirewall(ctx context.Context) (firewall.Ruleset, error) { return host.Filters(ctx, -1) }
 
 // newPortBackend returns the backend of the calls about forwarded ports.
-func (n *Node) newPortBackend(ready service.Ready) *portadmin.Explainer {
+func (n *Node) newPortBackend() *portadmin.Explainer {
 	return &portadmin.Explainer{
-		Backend: &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready, Firewall: readFirewall, StartCommand: n.startCommand},
+		Backend: &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, portParts), Firewall: readFirewall, StartCommand: n.startCommand},
 		ListServices: func(ctx context.Context, project string) (api.ServiceList, error) {
 			return n.inventoryBackend.Services(ctx, project)
 		},
+	}
+}
+
+func portParts(p *parts) *portadmin.Parts {
+	return &portadmin.Parts{Member: p.Member.Member, Directory: p.Directory, Forwards: p.Forwards, External: p.External, Net: p.Net}
+}
+
+// newPublicBackend returns the backend of the calls about what the internet reaches.
+func (n *Node) newPublicBackend() *publicports.Backend {
+	return &publicports.Backend{
+		ID: n.id.ID, Name: n.id.Name, Docker: dockerstate.NewAPI(n.opts.Config.Docker.Address), Served: n.catalog.Served,
+		Parts: of(n, func(p *parts) *publicports.Parts {
+			return &publicports.Parts{Member: p.Member.Member, Directory: p.Directory, Forwards: p.Forwards, External: p.External}
+		}),
 	}
 }
 
@@ -46,7 +61,7 @@ func (n *Node) runForwards(ctx context.Context, p *parts) error {
 		VoidsPin: p.External.VoidsPin,
 		Propose:  p.Propose,
 		Reports: func(ctx context.Context, node ipam.NodeID) (map[ipam.ListenPort]forwards.Report, error) {
-			return portadmin.FetchReports(ctx, &p.Parts, node)
+			return portadmin.FetchReports(ctx, portParts(p), node)
 		},
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"slices"
 
+	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
@@ -16,15 +17,26 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/dns/zone"
-	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 )
+
+// Parts are the components of a running node that a Backend uses.
+type Parts struct {
+	*membership.Member
+	Directory *directory.Directory
+	Networks  *networks.Manager
+	// Agent and Net carry out a repair.
+	Agent *agent.Agent
+	Net   *netsetup.Network
+}
 
 // Backend implements server.Endpoints, and ClusterEndpoints of web.Source.
 type Backend struct {
 	ID    ipam.NodeID // this node's
 	Name  string
-	Parts service.Ready
+	Parts func() (*Parts, error)
 	// LocalDockerNetworks lists this node's Docker networks.
 	LocalDockerNetworks func(context.Context) ([]api.DockerNetwork, error)
 }
@@ -69,7 +81,7 @@ func whySilent(err error) string {
 }
 
 // describeWithNotice is like Describe, but the reason also says why the container is not ready.
-func (b *Backend) describeWithNotice(p *service.Parts, e directory.Endpoint) api.Endpoint {
+func (b *Backend) describeWithNotice(p *Parts, e directory.Endpoint) api.Endpoint {
 	out := Describe(b.Name, e)
 	switch notice := p.Directory.Notice(e); {
 	case out.Reason == "":

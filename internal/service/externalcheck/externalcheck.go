@@ -33,7 +33,7 @@ type facts struct {
 	bound        []netip.Addr
 	knowsSockets bool
 
-	// macvlan is set if the device is silent because it is a container of this node; see service.Parts.ExplainMacvlan.
+	// macvlan is set if the device is silent because it is a container of this node; see ExplainMacvlan.
 	macvlan cause.Finding
 	// device is zero for a program of the host.
 	device lan.Neighbour

@@ -8,22 +8,22 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/egress"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/lan"
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/external"
-	"stellar.io/stellar/internal/service"
 )
 
 // Inspector inspects the external services of one node.
 type Inspector struct {
-	Parts *service.Parts
-	Node  string // the node's name
+	External  *external.Keeper
+	Directory *directory.Directory
+	Node      string // the node's name
 	// Firewall returns the host's packet filters. It is called concurrently, and only if the probes leave a doubt.
 	Firewall func() firewall.Ruleset
 }
@@ -31,7 +31,7 @@ type Inspector struct {
 // Inspect returns the faults of the given ports of a service, each once. It probes the first port of each TCP range,
 // and blocks for up to three seconds, besides the time that Firewall takes.
 func (in Inspector) Inspect(ctx context.Context, s external.Service, ports external.Ports) []cause.Finding {
-	status := in.Parts.External.Status(s)
+	status := in.External.Status(s)
 	common := facts{node: in.Node, service: s, lease: status.Lease, destination: status.Destination}
 	if status.Problem != nil {
 		return []cause.Finding{common.detached(status.Problem)}
@@ -62,7 +62,7 @@ func (in Inspector) inspectRange(ctx context.Context, f facts, device func() lan
 		return f.unlisted()
 	}
 	if f.ports.Protocol == unix.IPPROTO_TCP {
-		answer, err := in.Parts.External.Probe(ctx, f.service, f.ports.First)
+		answer, err := in.External.Probe(ctx, f.service, f.ports.First)
 		if err != nil {
 			return f.finding(cause.NotProbed, f.service.AddCommand(), "port %s cannot be probed: %v", f.ports, err)
 		}
@@ -75,7 +75,7 @@ func (in Inspector) inspectRange(ctx context.Context, f facts, device func() lan
 	case !f.service.OnHost():
 		f.device, f.drop = device(), in.firewallDrop(f, "forward")
 		if f.device.IsSilent() {
-			f.macvlan = in.Parts.ExplainMacvlan(ctx, in.Node, f.service.Device, f.service.Network)
+			f.macvlan = ExplainMacvlan(ctx, in.Directory, in.Node, f.service.Device, f.service.Network)
 		}
 	case !in.isPublished(f):
 		bound, err := boundAddresses(f.ports)
@@ -100,7 +100,7 @@ func (in Inspector) isPublished(f facts) bool {
 	servesService := func(p publish.Port) bool {
 		return p.Protocol == f.ports.Protocol && p.HostPort == f.ports.First && !p.Host.IsValid()
 	}
-	publishers := in.Parts.Directory.EndpointsWith(func(e *agent.Endpoint) bool { return slices.ContainsFunc(e.Ports, servesService) })
+	publishers := in.Directory.EndpointsWith(func(e *directory.Endpoint) bool { return slices.ContainsFunc(e.Ports, servesService) })
 	if len(publishers) > 0 {
 		return true
 	}

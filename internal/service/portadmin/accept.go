@@ -10,7 +10,6 @@ import (
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
-	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
 )
 
@@ -21,7 +20,7 @@ type cluster struct {
 	hosts              []zone.Host // all containers of the cluster
 }
 
-func readCluster(p *service.Parts, read func(cluster)) {
+func readCluster(p *Parts, read func(cluster)) {
 	p.Read(func(v replica.View) {
 		d, hosts := p.Forwards.Preview(v)
 		read(cluster{Directory: d, state: v.State, hosts: hosts})
@@ -157,7 +156,7 @@ func (c cluster) refuseUnreachable(f ipam.PortForward) error {
 // whole yet, and whether the container would see its clients. If that node does not answer, the addition stays as it is,
 // and the node enforces the rule about masquerading later. It fails if the node cannot accept a pin of an external
 // service yet; see external.Keeper.RefusePin.
-func confirmTarget(ctx context.Context, p *service.Parts, add addition, s api.PortForwardSpec) (addition, error) {
+func confirmTarget(ctx context.Context, p *Parts, add addition, s api.PortForwardSpec) (addition, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var node ipam.Node

@@ -13,7 +13,6 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
-	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/netmode"
 	"stellar.io/stellar/ipam"
 )
@@ -28,7 +27,7 @@ type Explainer struct {
 
 // request is a `port add`. Its port is the result of parseForward.
 type request struct {
-	*service.Parts
+	*Parts
 	port ipam.PortForward
 	spec api.PortForwardSpec
 }

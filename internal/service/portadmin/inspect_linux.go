@@ -14,17 +14,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/linux/synprobe"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
-	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/externalcheck"
 )
 
@@ -33,7 +32,7 @@ const probeTimeout = 1500 * time.Millisecond
 
 // inspection checks one forwarded port for problems that are visible on this node.
 type inspection struct {
-	*service.Parts
+	*Parts
 	route    forwards.Route
 	listener forwards.Machine
 	query    api.PortForwardQuery
@@ -42,7 +41,7 @@ type inspection struct {
 }
 
 // inspectLocally returns the forwarded ports that involve this node, each with its first local problem.
-func (b *Backend) inspectLocally(ctx context.Context, p *service.Parts, q api.PortForwardQuery) []api.PortForward {
+func (b *Backend) inspectLocally(ctx context.Context, p *Parts, q api.PortForwardQuery) []api.PortForward {
 	all, d := p.Forwards.Routes()
 	out := make([]api.PortForward, len(all))
 	rules := sync.OnceValue(func() firewall.Ruleset {
@@ -66,7 +65,7 @@ func (b *Backend) inspectLocally(ctx context.Context, p *service.Parts, q api.Po
 }
 
 // withFix returns the problem of a route with the commands that open a closed port.
-func (b *Backend) withFix(ctx context.Context, p *service.Parts, r forwards.Route) (found cause.Finding) {
+func (b *Backend) withFix(ctx context.Context, p *Parts, r forwards.Route) (found cause.Finding) {
 	start := ""
 	if r.Machine.ID == "" && r.Pin.Node == b.Name && !r.Pin.External {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout/2)
@@ -164,7 +163,7 @@ func (in inspection) targetAdmits(context.Context) cause.Finding {
 func (in inspection) socket(ctx context.Context) cause.Finding {
 	r := in.route
 	all := in.Directory.Endpoints()
-	i := slices.IndexFunc(all, func(e agent.Endpoint) bool { return e.Address == r.Container.Addr && e.PID > 0 })
+	i := slices.IndexFunc(all, func(e directory.Endpoint) bool { return e.Address == r.Container.Addr && e.PID > 0 })
 	if i < 0 || r.Count > 1 {
 		return cause.Finding{}
 	}
@@ -196,7 +195,7 @@ func (in inspection) externalService(ctx context.Context) cause.Finding {
 		return cause.Finding{}
 	}
 	ports := external.PortRange{Protocol: r.Protocol, First: r.TargetPort, Last: r.TargetPort + uint16(forwards.Range(r.PortForward).Count) - 1}
-	found := externalcheck.Inspector{Parts: in.Parts, Node: in.node, Firewall: in.firewall}.Inspect(ctx, s, external.Ports{ports})
+	found := externalcheck.Inspector{External: in.External, Directory: in.Directory, Node: in.node, Firewall: in.firewall}.Inspect(ctx, s, external.Ports{ports})
 	if len(found) == 0 {
 		return cause.Finding{}
 	}

@@ -47,7 +47,7 @@ type answer func() ([]api.PortForward, error)
 
 // inspect collects the status of each port from its listening node, and then from the node that runs the target
 // container. It asks each node only once.
-func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.PortForward, q api.PortForwardQuery) []api.PortForward {
+func (b *Backend) inspect(ctx context.Context, p *Parts, ports []ipam.PortForward, q api.PortForwardQuery) []api.PortForward {
 	var answers sync.Map // an answer by node name
 	reportOf := func(node string, f api.PortForward) api.PortForward {
 		ask, _ := answers.LoadOrStore(node, answer(sync.OnceValues(func() ([]api.PortForward, error) { return b.ask(ctx, p, node, q) })))
@@ -118,7 +118,7 @@ func voidsPin(listener, target api.PortForward) bool {
 }
 
 // ask returns the named node's report on its forwarded ports.
-func (b *Backend) ask(ctx context.Context, p *service.Parts, name string, q api.PortForwardQuery) ([]api.PortForward, error) {
+func (b *Backend) ask(ctx context.Context, p *Parts, name string, q api.PortForwardQuery) ([]api.PortForward, error) {
 	timeout := askTimeout
 	if q.Probe {
 		timeout += 2 * probeTimeout

@@ -12,7 +12,6 @@ import (
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
-	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
 )
 
@@ -95,7 +94,7 @@ func selectorHint(choices []forwards.Choice) string {
 }
 
 // FetchReports implements forwards.FetchReports.
-func FetchReports(ctx context.Context, p *service.Parts, id ipam.NodeID) (map[ipam.ListenPort]forwards.Report, error) {
+func FetchReports(ctx context.Context, p *Parts, id ipam.NodeID) (map[ipam.ListenPort]forwards.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var node ipam.Node

@@ -21,22 +21,34 @@ import (
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 )
 
 // A new port is probed every settleInterval until it answers or settleTime has passed.
 const settleTime, settleInterval = 1500 * time.Millisecond, 100 * time.Millisecond
 
+// Parts are the components of a running node that a Backend uses.
+type Parts struct {
+	*membership.Member
+	Directory *directory.Directory
+	Forwards  *forwards.Keeper
+	External  *external.Keeper
+	Net       *netsetup.Network
+}
+
 // Backend implements server.Ports. ID and Name identify the local node.
 type Backend struct {
 	ID    ipam.NodeID
 	Name  string
-	Parts service.Ready
+	Parts func() (*Parts, error)
 	// Firewall reads the host's packet filters. After an error it returns the rules that it could read.
 	Firewall func(context.Context) (firewall.Ruleset, error)
 	// StartCommand returns the command that starts a stopped container of a target on this node, or "" if there is none.
@@ -82,7 +94,7 @@ func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (ap
 
 // plan works out what a `port add` changes, and checks that the change is possible. A request of another node is a dry
 // run, which asks only for the checks of the listener or of the target's node; see checkListener and confirmTarget.
-func (b *Backend) plan(ctx context.Context, p *service.Parts, f ipam.PortForward, s api.PortForwardSpec) (add addition, err error) {
+func (b *Backend) plan(ctx context.Context, p *Parts, f ipam.PortForward, s api.PortForwardSpec) (add addition, err error) {
 	_, forwarded := server.Forwarded(ctx)
 	// An outdated replica could hide a namesake. Unlike a failed proposal, this error proves that nothing has changed.
 	if !forwarded && (!s.DryRun || s.Pin != "") {
@@ -119,7 +131,7 @@ func (b *Backend) plan(ctx context.Context, p *service.Parts, f ipam.PortForward
 }
 
 // withWiderWarning warns if the same port admits more clients for the other protocol. status describes the port f.
-func withWiderWarning(p *service.Parts, f ipam.PortForward, status api.PortForward) api.PortForward {
+func withWiderWarning(p *Parts, f ipam.PortForward, status api.PortForward) api.PortForward {
 	var all []ipam.PortForward
 	p.View(func(s *ipam.State) { all = s.PortForwards() })
 	return withWarning(status, widerFinding(all, f))
@@ -135,7 +147,7 @@ func refuseRole(state *ipam.State, node string) error {
 }
 
 // awaitAnswer probes a port that was just added until it answers or settleTime has passed, and returns its status.
-func (b *Backend) awaitAnswer(ctx context.Context, p *service.Parts, f ipam.PortForward) api.PortForward {
+func (b *Backend) awaitAnswer(ctx context.Context, p *Parts, f ipam.PortForward) api.PortForward {
 	query := api.PortForwardQuery{Probe: true, Index: indexOf(p)}
 	for deadline := time.Now().Add(settleTime); ; {
 		out := b.inspect(ctx, p, []ipam.PortForward{f}, query)[0]
@@ -146,7 +158,7 @@ func (b *Backend) awaitAnswer(ctx context.Context, p *service.Parts, f ipam.Port
 	}
 }
 
-func indexOf(p *service.Parts) (index uint64) {
+func indexOf(p *Parts) (index uint64) {
 	p.View(func(s *ipam.State) { index = s.Index() })
 	return index
 }
@@ -186,7 +198,7 @@ func findNetwork(s *ipam.State, hosts []zone.Host, typed, given string) (name, n
 }
 
 // checkListener verifies that the listening node owns f's address and that f's ports are free there.
-func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.PortForward, s api.PortForwardSpec) error {
+func (b *Backend) checkListener(ctx context.Context, p *Parts, f ipam.PortForward, s api.PortForwardSpec) error {
 	if f.Node != b.Name {
 		var listener ipam.Node
 		p.View(func(st *ipam.State) { listener, _ = st.NodeByName(f.Node) })
@@ -210,7 +222,7 @@ func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.Po
 
 // holderOf describes the program, container or NAT rule that uses one of f's ports on this node. It returns "" if the
 // ports are free.
-func holderOf(ctx context.Context, p *service.Parts, f ipam.PortForward) (string, error) {
+func holderOf(ctx context.Context, p *Parts, f ipam.PortForward) (string, error) {
 	err := p.Net.PortsFree(ctx, forwards.Range(f).Ports())
 	taken, ok := errors.AsType[*publish.TakenError](err)
 	if !ok {
@@ -225,7 +237,7 @@ func holderOf(ctx context.Context, p *service.Parts, f ipam.PortForward) (string
 	return fmt.Sprintf("port %d/%s of node %s is taken: %s", taken.Port.HostPort, taken.Port.ProtocolName(), f.Node, by), nil
 }
 
-func containerName(p *service.Parts, o ipam.Owner) string {
+func containerName(p *Parts, o ipam.Owner) string {
 	for _, e := range p.Directory.Endpoints() {
 		if e.Owner == o && e.Name != "" {
 			return e.Name

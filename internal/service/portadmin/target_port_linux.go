@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/forwards"
@@ -20,7 +20,7 @@ const maxPortsNamed = 8
 
 // wrongTargetPort explains a target port at which nothing listens by the container's other ports. It returns the zero finding
 // if the container has none. namespace is the container's network namespace.
-func (in inspection) wrongTargetPort(ctx context.Context, e agent.Endpoint, namespace int) cause.Finding {
+func (in inspection) wrongTargetPort(ctx context.Context, e directory.Endpoint, namespace int) cause.Finding {
 	sockets, _ := procfs.BoundSockets(namespace, forwards.Range(in.route.PortForward).ProtocolName()) // none after an error
 	var listening []uint16
 	for _, s := range sockets {

@@ -26,10 +26,10 @@ func (s *scan) listDocker(ctx context.Context) []directory.Container {
 		return all
 	}
 	// With live-restore, containers and their ports outlive dockerd.
-	running, err := s.Containerd.DockerContainers(ctx)
+	hasRunning, err := s.Directory.RunsDockerContainers(ctx)
 	if err != nil {
 		s.addGap(cause.ContainerdDown, "stellar check", "containerd on node %s does not answer, "+missing, node)
-	} else if len(running) > 0 {
+	} else if hasRunning {
 		s.addGap(cause.DockerUnreadable, hint.Start("docker").String(), "dockerd on node %s is stopped, "+missing, node)
 	}
 	return nil

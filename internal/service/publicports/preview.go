@@ -11,7 +11,6 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/network/forwards"
-	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 )
@@ -74,7 +73,7 @@ func targetsOf(v replica.View, keeper *forwards.Keeper, f api.PortForward) (targ
 }
 
 // previewOn describes the planned port with one of its targets.
-func (b *Backend) previewOn(ctx context.Context, p *service.Parts, t target, f api.PortForward, port api.PublicPort) api.PublicView {
+func (b *Backend) previewOn(ctx context.Context, p *Parts, t target, f api.PortForward, port api.PublicPort) api.PublicView {
 	if t.node.ID == b.ID {
 		ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 		defer cancel()

@@ -15,7 +15,6 @@ import (
 	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
-	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/internal/service/proxies"
 	"stellar.io/stellar/ipam"
@@ -23,7 +22,7 @@ import (
 
 // scan holds the state of one pass over this node's ports. It reads each source at most once, and only if needed.
 type scan struct {
-	*service.Parts
+	*Parts
 	backend *Backend
 	// hidesPrivate is true if the report is for a node that is no server. Such a node may read only public host names.
 	hidesPrivate bool
@@ -36,7 +35,7 @@ type scan struct {
 	gaps        []api.CheckFinding
 }
 
-func (b *Backend) newScan(ctx context.Context, p *service.Parts) *scan {
+func (b *Backend) newScan(ctx context.Context, p *Parts) *scan {
 	s := &scan{Parts: p, backend: b, hidesPrivate: isFromNonServer(ctx), endpoints: sync.OnceValue(p.Directory.Endpoints)}
 	s.dockerNetNS = func(c directory.Container) uint64 { return s.inspectNetNS(ctx, c) }
 	s.docker = sync.OnceValue(func() []directory.Container { return s.listDocker(ctx) })
@@ -67,7 +66,7 @@ func appendOnce(gaps []api.CheckFinding, gap api.CheckFinding) []api.CheckFindin
 }
 
 // ownReport returns this node's public ports, and its targets of other nodes' forwarded ports; see merge.
-func (b *Backend) ownReport(ctx context.Context, p *service.Parts) api.PublicView {
+func (b *Backend) ownReport(ctx context.Context, p *Parts) api.PublicView {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	s := b.newScan(ctx, p)

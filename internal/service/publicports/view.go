@@ -21,7 +21,10 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/network/external"
+	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/internal/service/portadmin"
@@ -60,11 +63,19 @@ func MayBeUnknownProxy(p api.PublicPort) bool {
 	return p.Proxy == nil && (p.ContainerPort == 80 || p.ContainerPort == 443)
 }
 
+// Parts are the components of a running node that a Backend uses.
+type Parts struct {
+	*membership.Member
+	Directory *directory.Directory
+	Forwards  *forwards.Keeper
+	External  *external.Keeper
+}
+
 // Backend implements server.PublicPorts. ID and Name identify the local node.
 type Backend struct {
 	ID     ipam.NodeID
 	Name   string
-	Parts  service.Ready
+	Parts  func() (*Parts, error)
 	Docker *dockerstate.API
 	// Served returns what this node's discovery sockets serve.
 	Served func() []catalog.Served
@@ -106,7 +117,7 @@ func (b *Backend) PublicPorts(ctx context.Context) (api.PublicView, error) {
 }
 
 // askPeer returns another node's report, or a gap that says why there is none.
-func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, call func(*client.Client, context.Context) (api.PublicView, error)) (api.PublicView, *api.CheckFinding) {
+func askPeer(ctx context.Context, p *Parts, node ipam.Node, call func(*client.Client, context.Context) (api.PublicView, error)) (api.PublicView, *api.CheckFinding) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	var report api.PublicView

@@ -1,16 +1,14 @@
-package service
+package externalcheck
 
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
-	"slices"
 
 	"al.essio.dev/pkg/shellescape"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/ipam"
 )
 
@@ -19,8 +17,8 @@ import (
 //
 // The finding's message continues a sentence whose subject is the address. Its fix makes the container a member of the
 // given Stellar network.
-func (p *Parts) ExplainMacvlan(ctx context.Context, node string, silent netip.Addr, network string) cause.Finding {
-	containers := p.Directory.DockerContainersAt(ctx, silent)
+func ExplainMacvlan(ctx context.Context, d *directory.Directory, node string, silent netip.Addr, network string) cause.Finding {
+	containers := d.DockerContainersAt(ctx, silent)
 	if len(containers) == 0 {
 		return cause.Finding{}
 	}
@@ -28,19 +26,13 @@ func (p *Parts) ExplainMacvlan(ctx context.Context, node string, silent netip.Ad
 	return cause.Finding{
 		Code: cause.Macvlan, Subject: name,
 		Message: fmt.Sprintf("belongs to the container %s in a macvlan or ipvlan network of node %s, and a host cannot reach its own containers in such a network", name, node),
-		Mend:    p.joinFix(name, network),
+		Mend:    joinFix(d, name, network),
 	}
 }
 
 // joinFix returns the fix that adds a Docker container of this node to a Stellar network.
-func (p *Parts) joinFix(container, network string) string {
-	dockerName, isInDocker := network, p.Net.DockerBridges()[dockerstate.BridgeName(network)] == network
-	connections := p.Directory.Connections()
-	for _, name := range slices.Sorted(maps.Keys(connections)) {
-		if connections[name] == network {
-			dockerName, isInDocker = name, true
-		}
-	}
+func joinFix(d *directory.Directory, container, network string) string {
+	dockerName, isInDocker := d.DockerNetworkOf(network)
 	if !isInDocker && network == ipam.DefaultNetwork { // Docker has no network of that name.
 		return "add " + container + " to a bridge network too, and use its address or its name in that network"
 	}
