@@ -48,10 +48,8 @@ func (n *Node) newNames(p *parts) *feeder.Feeder {
 func (n *Node) newAnnouncer(p *parts) *feeder.Announcer {
 	return feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Endpoints: p.namedLeases, Local: n.localNames, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Logger: n.log,
-		Reported: func() {
-			p.Forwards.TargetsChanged()
-			p.Directory.Changed() // The readiness of a container may have changed.
-		},
+		Reported:         p.Forwards.TargetsChanged,
+		ReadinessChanged: func() { p.Directory.Changed() }, // The directory is created after the announcer.
 	})
 }
 

@@ -49,6 +49,14 @@ func (o *observation) isCurrent(subnets []netip.Prefix, endpoints []directory.Le
 	return slices.Equal(o.subnets, subnets) && maps.Equal(o.ready, ready) && slices.EqualFunc(o.offers, endpoints, unchanged)
 }
 
+// hasReadinessOf reports whether both observations have the same attached endpoints, and judge each of them alike.
+func (o *observation) hasReadinessOf(other *observation) bool {
+	isAlike := func(a, b *offer) bool {
+		return a.Owner == b.Owner && a.host.Unready == b.host.Unready && a.Health == b.Health
+	}
+	return maps.Equal(o.ready, other.ready) && maps.EqualFunc(o.attached, other.attached, isAlike)
+}
+
 // offer holds what this node publishes for one endpoint: a DNS entry and a service. Announcer.refresh reuses the offer
 // as long as the endpoint is unchanged, so several snapshots may share it.
 type offer struct {

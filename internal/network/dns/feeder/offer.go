@@ -42,7 +42,9 @@ type AnnouncerConfig struct {
 	Propose func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
 	// Reported, if set, is called when the Report may have changed. It must not block.
 	Reported func()
-	Logger   *slog.Logger
+	// ReadinessChanged, if set, is called when NotReady may have a new result. It must not block.
+	ReadinessChanged func()
+	Logger           *slog.Logger
 }
 
 // Announcer tracks this node's endpoints, probes their readiness, and publishes their names and services in the replicated
@@ -213,6 +215,9 @@ func (a *Announcer) refresh(force bool) *observation {
 	chans.Notify(a.announce)
 	if a.cfg.Reported != nil {
 		a.cfg.Reported()
+	}
+	if a.cfg.ReadinessChanged != nil && !o.hasReadinessOf(last) {
+		a.cfg.ReadinessChanged()
 	}
 	return o
 }
