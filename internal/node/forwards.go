@@ -22,7 +22,7 @@ func readFirewall(ctx context.Context) (firewall.Ruleset, error) { return host.F
 // newPortBackend returns the backend of the calls about forwarded ports.
 func (n *Node) newPortBackend() *portadmin.Explainer {
 	return &portadmin.Explainer{
-		Backend: &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, portParts), Firewall: readFirewall, StartCommand: n.startCommand},
+		Backend: &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, portParts), Firewall: readFirewall},
 		ListServices: func(ctx context.Context, project string) (api.ServiceList, error) {
 			return n.inventoryBackend.Services(ctx, project)
 		},
@@ -41,11 +41,6 @@ func (n *Node) newPublicBackend() *publicports.Backend {
 			return &publicports.Parts{Member: p.Member.Member, Directory: p.Directory, Forwards: p.Forwards, External: p.External}
 		}),
 	}
-}
-
-// startCommand implements portadmin.Backend.StartCommand.
-func (n *Node) startCommand(ctx context.Context, target ipam.PortTarget) string {
-	return n.inventoryBackend.StartCommand(ctx, target)
 }
 
 // runForwards maintains the forwarded ports until ctx ends.

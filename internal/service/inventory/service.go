@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/externaladmin"
+	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 )
 
@@ -103,7 +104,7 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 			Project: c.Project, Service: c.Service, Name: c.Name, Namespace: c.Namespace, Container: c.ID,
 			State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: cmp.Or(c.Reason, c.Notice), Copy: copyOf(c, projects, placements),
 			Networks: c.Networks, PlainEngine: c.PlainEngine, Stateless: c.Stateless,
-			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: forwardedTo(c, p.Subnet.Node, ports),
+			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: portadmin.ForwardedTo(c, p.Subnet.Node, ports),
 		})
 	}
 	for _, placement := range placements {

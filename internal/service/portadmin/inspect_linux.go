@@ -70,7 +70,7 @@ func (b *Backend) withFix(ctx context.Context, p *Parts, r forwards.Route) (foun
 	if r.Machine.ID == "" && r.Pin.Node == b.Name && !r.Pin.External {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout/2)
 		defer cancel()
-		start = b.StartCommand(ctx, r.Pin)
+		start = findStartCommand(ctx, p, r.Pin)
 	}
 	readCluster(p, func(c cluster) { found = c.withFix(r, start) })
 	return found

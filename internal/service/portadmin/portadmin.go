@@ -51,8 +51,6 @@ type Backend struct {
 	Parts func() (*Parts, error)
 	// Firewall reads the host's packet filters. After an error it returns the rules that it could read.
 	Firewall func(context.Context) (firewall.Ruleset, error)
-	// StartCommand returns the command that starts a stopped container of a target on this node, or "" if there is none.
-	StartCommand func(context.Context, ipam.PortTarget) string
 }
 
 // AddPortForward implements server.Ports. The listening node checks that the port is free, but this node proposes the

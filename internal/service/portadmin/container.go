@@ -1,4 +1,4 @@
-package inventory
+package portadmin
 
 import (
 	"cmp"
@@ -15,12 +15,12 @@ import (
 	"stellar.io/stellar/internal/enginestate/nerdctlstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
-	"stellar.io/stellar/internal/service/portadmin"
+	"stellar.io/stellar/internal/service/netmode"
 	"stellar.io/stellar/ipam"
 )
 
-// forwardedTo returns the forwarded ports that may lead to a container of the given node.
-func forwardedTo(c directory.Container, node ipam.NodeID, d forwards.Directory) (ports []api.PortForward) {
+// ForwardedTo returns the forwarded ports that may lead to a container of the given node.
+func ForwardedTo(c directory.Container, node ipam.NodeID, d forwards.Directory) (ports []api.PortForward) {
 	if c.Stray {
 		return nil
 	}
@@ -28,7 +28,7 @@ func forwardedTo(c directory.Container, node ipam.NodeID, d forwards.Directory) 
 	h.Node = node
 	for _, h.Network = range c.Networks {
 		for _, f := range d.PortsTo(h) {
-			ports = append(ports, portadmin.Describe(f))
+			ports = append(ports, Describe(f))
 		}
 	}
 	return ports
@@ -56,19 +56,15 @@ func isOfCtr(c directory.Container) bool {
 	return !c.IsDocker() && c.Labels[nerdctlstate.Name] == ""
 }
 
-// StartCommand returns the command that starts a stopped container of a port's target on this node. It returns "" if it
-// finds no such container.
-func (inv *Inventory) StartCommand(ctx context.Context, target ipam.PortTarget) string {
-	p, err := inv.parts()
-	if err != nil {
-		return ""
-	}
+// findStartCommand returns the command that starts a stopped container of a port's target on this node. It returns "" if
+// it finds no such container.
+func findStartCommand(ctx context.Context, p *Parts, target ipam.PortTarget) string {
 	// If one engine does not answer, the other may have the target.
-	all := p.Directory.Read(ctx, func(project, _ string) bool { return project == target.Project }).Containers
+	now := p.Directory.Read(ctx, func(project, _ string) bool { return project == target.Project })
 	d := forwards.Directory{Machines: []forwards.Machine{{Name: target.Node}}}
-	for _, c := range all {
-		isStopped := !slices.Contains([]api.ServiceState{api.ServiceRunning, api.ServicePaused, api.ServiceUnknown}, c.State)
-		if isStopped && !c.Stray && target.IsSame(d.TargetOf(hostOf(c))) {
+	for _, c := range now.Containers {
+		isDown := c.IsStopped() || c.State == api.ServiceRestarting
+		if isDown && !c.Stray && target.IsSame(d.TargetOf(hostOf(c))) {
 			return startCommand(c)
 		}
 	}
@@ -77,7 +73,7 @@ func (inv *Inventory) StartCommand(ctx context.Context, target ipam.PortTarget) 
 
 func startCommand(c directory.Container) string {
 	if !isOfCtr(c) {
-		return EngineCommand(api.ServiceInstance{Namespace: c.Namespace, Name: c.Name}, "start")
+		return netmode.EngineCommand(c.Namespace, c.Name, "start")
 	}
 	ctr, id := "ctr --namespace "+shellescape.Quote(c.Namespace), shellescape.Quote(c.ID)
 	start := fmt.Sprintf("%s task start -d %s", ctr, id)
