@@ -191,6 +191,7 @@ func TestClusterRollingUpgrade(t *testing.T) {
 	checkDiscovery := useDiscovery(t, nodes)
 	checkAllowLists := useAllowListsAndOverride(t, nodes)
 	checkPins := forwardToNamesakes(t, nodes)
+	checkReplicas := useLabelledService(nodes)
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
 		nodes[1].pinging(eps[1].Container, eps[2].Address),
@@ -219,6 +220,7 @@ func TestClusterRollingUpgrade(t *testing.T) {
 		checkPlacement()
 		checkDiscovery()
 		checkAllowLists()
+		checkReplicas()
 	}
 	started := stop()
 	for _, f := range lost {

@@ -136,6 +136,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	a.start("unmistakable")
 	a.runContainer(testx.Run{ID: "unmistakable-rejected", Labels: networked("mtu", "x")})
 	a.await("unmistakable-rejected", "rejected")
+	a.runContainer(testx.Run{ID: "unmistakable-replica", Labels: networked("service", "web")})
 	// The parts of Raft that only come with a snapshot from the leader, or every ten seconds.
 	sometimes := []string{"raft_replication_installSnapshot", "raft_leader_oldestLogAge"}
 	want := documentedMetrics(t)

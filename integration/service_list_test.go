@@ -37,6 +37,37 @@ func (n *node) seesServices(project string, on *node, want ...string) {
 	})
 }
 
+// seesReplicas waits until `stellar service ls` on n has exactly the wanted replicas of a labelled service. Each has the
+// form "NODE STATE READINESS [ADDRESS]".
+func (n *node) seesReplicas(service string, want ...string) {
+	n.t.Helper()
+	n.eventually("the replicas of "+service, func() error {
+		var got []string
+		for _, s := range n.listedServices("") {
+			if s.ServiceLabel == service {
+				got = append(got, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", s.Node, s.State, s.Readiness, s.Address.AppendTo(nil))))
+			}
+		}
+		if !slices.Equal(got, want) {
+			return fmt.Errorf("got %q, want %q", got, want)
+		}
+		return nil
+	})
+}
+
+// useLabelledService starts a replica on each node. The check needs the first node to be upgraded, and the others may
+// run an earlier release, which does not report labelled containers.
+func useLabelledService(nodes []*node) (check func()) {
+	var want []string
+	for _, n := range nodes {
+		want = append(want, n.name+" running ready "+n.start(unique("replica"), "service", "replicated").Address)
+	}
+	return func() {
+		nodes[0].cli("wait", "service", "replicated", "--replicas", fmt.Sprint(len(nodes)))
+		nodes[0].seesReplicas("replicated", want...)
+	}
+}
+
 // findsExactly waits until `stellar check`, run with the given flags, reports exactly the wanted findings. Each element
 // of want has the form "CODE SUBJECT".
 func (n *node) findsExactly(flags string, want ...string) (report api.CheckReport) {

@@ -22,8 +22,8 @@ type departure struct {
 	force, dead bool
 }
 
-// inventory lists the cluster objects that the removal of a node may delete.
-type inventory struct {
+// nodeInventory lists the cluster objects that the removal of a node may delete.
+type nodeInventory struct {
 	ports      []api.PortForward
 	placements []api.Placement
 	subnets    []api.Subnet
@@ -51,7 +51,7 @@ func (d departure) warnOfLosses(ctx context.Context, cl *client.Client, stderr i
 
 // readInventory fetches the inventory from the agent. If a request fails, it prints a warning and leaves the
 // corresponding list empty.
-func (d departure) readInventory(ctx context.Context, cl *client.Client, stderr io.Writer) (in inventory) {
+func (d departure) readInventory(ctx context.Context, cl *client.Client, stderr io.Writer) (in nodeInventory) {
 	var err error
 	warnOfFailure := func(what string) {
 		if err != nil {
@@ -82,7 +82,7 @@ func (d departure) readInventory(ctx context.Context, cl *client.Client, stderr 
 }
 
 // losses returns one line of text for each object that the node's removal deletes.
-func (d departure) losses(in inventory) []string {
+func (d departure) losses(in nodeInventory) []string {
 	// A node that was already removed has no ports, services or roles left. Do not look them up by name, because a new
 	// node may have taken that name.
 	if d.isTombstone() {
@@ -93,7 +93,7 @@ func (d departure) losses(in inventory) []string {
 
 func (d departure) isTombstone() bool { return d.node.Status == api.NodeRemoved }
 
-func (d departure) lostPorts(in inventory) (lines []string) {
+func (d departure) lostPorts(in nodeInventory) (lines []string) {
 	for _, f := range in.ports {
 		if f.Node != d.node.Name {
 			continue
@@ -104,7 +104,7 @@ func (d departure) lostPorts(in inventory) (lines []string) {
 }
 
 // lostTargets describes the ports of other nodes that are pinned to the node. A labelled service keeps its ports.
-func (d departure) lostTargets(in inventory) (lines []string) {
+func (d departure) lostTargets(in nodeInventory) (lines []string) {
 	for _, f := range in.ports {
 		if f.Pin.Node == d.node.Name && f.Node != d.node.Name && !f.Pin.ByLabel {
 			lines = append(lines, fmt.Sprintf("the target of port %s of node %s, %s, so that the port closes; to give the port another target, type on a server: `%s`",
@@ -138,7 +138,7 @@ func successorText(ports []api.PortForward, f api.PortForward) string {
 }
 
 // lostExits describes the networks that leave through the node. Their setting stays, so that their traffic stops.
-func (d departure) lostExits(in inventory) (lines []string) {
+func (d departure) lostExits(in nodeInventory) (lines []string) {
 	for _, n := range in.networks {
 		if n.Exit == d.node.Name {
 			lines = append(lines, fmt.Sprintf("the exit of network %s, which has no internet until you type `stellar network set %[1]s --exit NODE`", n.Name))
@@ -154,7 +154,7 @@ func isAlike(other, f api.PortForward) bool {
 	return other.Node != f.Node && sameTarget && sameKind
 }
 
-func (d departure) lostServices(in inventory) (lines []string) {
+func (d departure) lostServices(in nodeInventory) (lines []string) {
 	for _, p := range in.placements {
 		if p.Node == d.node.Name && p.Recorded && len(p.Services) > 0 {
 			lines = append(lines, fmt.Sprintf("the record of its services in project %s: %s", p.Project, strings.Join(p.Services, ", ")))
@@ -183,7 +183,7 @@ func (d departure) frees() bool {
 	return d.dead || !d.force
 }
 
-func (d departure) lostSubnets(in inventory) (lines []string) {
+func (d departure) lostSubnets(in nodeInventory) (lines []string) {
 	fate := "is quarantined"
 	if d.frees() {
 		fate = "becomes free"
@@ -200,7 +200,7 @@ func (d departure) lostSubnets(in inventory) (lines []string) {
 
 // lostNetworks describes the compose networks that are deleted with the node, one per line. A network is deleted if no
 // remaining node uses it. The access rules (grants) of these networks are listed too.
-func (d departure) lostNetworks(in inventory) (lines []string) {
+func (d departure) lostNetworks(in nodeInventory) (lines []string) {
 	var lost []string
 	for _, n := range in.networks {
 		if n.Project != "" && !d.leavesSubnetIn(in, n.Name) && !d.projectKeepsNetworks(in, n.Project) {
@@ -222,7 +222,7 @@ func (d departure) lostNetworks(in inventory) (lines []string) {
 
 // leavesSubnetIn reports whether any subnet of the network is still allocated after the node's removal. A subnet that
 // stays reserved (quarantined) for a removed node counts as allocated.
-func (d departure) leavesSubnetIn(in inventory, network string) bool {
+func (d departure) leavesSubnetIn(in nodeInventory, network string) bool {
 	return slices.ContainsFunc(in.subnets, func(s api.Subnet) bool {
 		freedByRemoval := d.owns(s) && d.frees()
 		freed := s.State == api.SubnetFree || freedByRemoval
@@ -232,12 +232,12 @@ func (d departure) leavesSubnetIn(in inventory, network string) bool {
 
 // projectKeepsNetworks reports whether the named compose project keeps all its networks once the departing node is
 // gone. That is the case if the project has been spread over several nodes and is still up on a remaining node.
-func (d departure) projectKeepsNetworks(in inventory, name string) bool {
+func (d departure) projectKeepsNetworks(in nodeInventory, name string) bool {
 	departs := func(p api.Placement) bool { return p.Node == d.node.Name && !d.isTombstone() }
 	return project.KeepsNetworks(name, slices.DeleteFunc(slices.Clone(in.placements), departs))
 }
 
-func (d departure) lostSettings(in inventory) (lines []string) {
+func (d departure) lostSettings(in nodeInventory) (lines []string) {
 	for _, s := range in.settings {
 		switch {
 		case s.Key == api.SettingRouter+d.node.ID:
@@ -256,7 +256,7 @@ func (d departure) revokesTokens() bool {
 	return distrusted && d.node.Role != api.RoleNode && d.node.Role != api.RoleRouter
 }
 
-func (d departure) lostTokens(in inventory) (lines []string) {
+func (d departure) lostTokens(in nodeInventory) (lines []string) {
 	condition := ""
 	if d.node.Role == api.RoleFollower {
 		condition = ", if the node joined with the role server"

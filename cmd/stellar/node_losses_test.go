@@ -19,7 +19,7 @@ func TestLosses(t *testing.T) {
 	port := func(node string, number int, reach string) api.PortForward {
 		return api.PortForward{Node: node, Network: "code", Target: "git", PublishedPort: api.PublishedPort{Protocol: "tcp", HostPort: number, ContainerPort: number, Count: 1, Reach: reach}}
 	}
-	in := inventory{
+	in := nodeInventory{
 		ports:      []api.PortForward{port("old", 2222, "anyone"), port("old", 3000, "anyone"), port("new", 2222, "anyone"), port("new", 3000, "private")},
 		placements: []api.Placement{{Project: "blog", Node: "old", Recorded: true, Services: []string{"cache", "proxy"}}, {Project: "code", Node: "new", Recorded: true, Services: []string{"git"}}},
 		subnets: []api.Subnet{
@@ -58,7 +58,7 @@ func TestLossesNamePinnedPorts(t *testing.T) {
 		listen := api.PublishedPort{Protocol: "tcp", HostPort: 80, ContainerPort: 80, Count: 1}
 		return api.PortForward{Node: node, Network: "proxy", Target: "web", PublishedPort: listen, Pin: ipam.PortTarget{Node: pinnedTo, Name: "web"}}
 	}
-	got := departure{node: api.Node{Name: "old"}}.losses(inventory{ports: []api.PortForward{port("server", "old"), port("spare", "attic")}})
+	got := departure{node: api.Node{Name: "old"}}.losses(nodeInventory{ports: []api.PortForward{port("server", "old"), port("spare", "attic")}})
 	want := []string{"the target of port 80/tcp of node server, container web on node old, so that the port closes; " +
 		"to give the port another target, type on a server: `stellar port add 80/tcp web:80 --network proxy --node server --pin NODE`"}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -81,7 +81,7 @@ func TestSuccessorHasTheSameAllowList(t *testing.T) {
 		differs + "admits only private" + open + "any`":                {port("old", ""), port("new", "private")},
 		"port 2222/tcp of node spare stays":                            {port("old", "private"), port("new", ""), port("spare", "private")},
 	} {
-		got := departure{node: api.Node{Name: "old"}}.lostPorts(inventory{ports: ports})
+		got := departure{node: api.Node{Name: "old"}}.lostPorts(nodeInventory{ports: ports})
 		if diff := cmp.Diff([]string{"the forwarded port 2222/tcp to git:22 in network code; " + want}, got); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
@@ -90,7 +90,7 @@ func TestSuccessorHasTheSameAllowList(t *testing.T) {
 
 func TestLossesHidePlaceholderProject(t *testing.T) {
 	t.Parallel()
-	in := inventory{
+	in := nodeInventory{
 		subnets:  []api.Subnet{{Network: "proxy", Subnet: netip.MustParsePrefix("10.79.0.0/24"), Node: "old", State: api.SubnetHeld}},
 		networks: []api.Network{{Name: "proxy", Project: "_proxy"}},
 	}
@@ -158,7 +158,7 @@ func mustApply(t *testing.T, s *ipam.State, c ipam.Command) {
 }
 
 // inventoryOf returns the networks, subnets and placements of a state, as the agent lists them.
-func inventoryOf(s *ipam.State) (in inventory) {
+func inventoryOf(s *ipam.State) (in nodeInventory) {
 	c, _ := s.Cluster()
 	for _, n := range c.Networks {
 		in.networks = append(in.networks, api.Network{Name: n.Name, Project: n.Project.Name})

@@ -33,7 +33,7 @@ func TestColumns(t *testing.T) {
 	tests := []struct{ name, got, want string }{
 		{"endpoint ls", heads(endpointList(time.Time{}, false), false), "CONTAINER NETWORK IP NODE STATE AGE NAME"},
 		{"endpoint ls -o wide", heads(endpointList(time.Time{}, true), true), "NAMESPACE MAC IFNAME HOST-IF READY SOURCE REASON DNS PORTS"},
-		{"service ls", heads(serviceList(time.Time{}), false), "PROJECT SERVICE NODE STATE HEALTH COPY PUBLISHED FORWARDED"},
+		{"service ls", heads(serviceList(time.Time{}), false), "PROJECT SERVICE NODE STATE HEALTH COPY PUBLISHED FORWARDED READINESS ADDRESS"},
 		{"node ls", heads(nodeList, false), "NODE ADDRESS SUBNET STATUS ROLE ENDPOINTS VERSION"},
 		{"route ls", heads(routeList, false), "DESTINATION VIA DEV NODE STATE"},
 		{"raft peers", heads(peerList, false), "NODE ID ADDRESS STATE VOTER COMMIT-INDEX TRAILS-LEADER-BY TERM LAST-CONTACT"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -22,9 +23,13 @@ func (a *app) serviceCommand() *cobra.Command {
 
 func (a *app) serviceLsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "ls [PROJECT]", Aliases: aliases("ls"), Short: "List compose and external services with node, state and ports",
+		Use: "ls [PROJECT]", Aliases: aliases("ls"), Short: "List services with their replicas, readiness and ports",
 		Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.completeProjects,
-		Long: "Lists one line for each container of a service, also if the container does not run.\n\n" +
+		Long: "Lists one line for each container of a service, also if the container does not run. A service\n" +
+			"without a PROJECT comes from the label stellar.io/service.\n\n" +
+			"READINESS is ready, or the reason why not: draining, starting or unhealthy (by the health check),\n" +
+			"probe-fails (stellar.io/ready), paused, not-running, finished (a job), no-address, stray,\n" +
+			"unreachable (its machine does not answer) or unknown.\n\n" +
 			"STATE is created, running, paused, restarting, completed (exit code 0), stopped (by a user),\n" +
 			"crashed, absent (no container on its node) or unknown. A failed program's exit code follows\n" +
 			"in parentheses. COPY marks a container whose service belongs to another node: a replica\n" +
@@ -34,7 +39,7 @@ func (a *app) serviceLsCommand() *cobra.Command {
 			"ports are probed, in a way that their programs do not see, and UDP ports are not.\n\n" +
 			"If a node does not report, its services are unknown and the command warns. The exit code is 0\n" +
 			"whatever the services' states are; `stellar check` fails for a service that is broken.\n" +
-			"-o name prints each service once, as PROJECT/SERVICE, or as NAME for an external service.",
+			"-o name prints each service once, as PROJECT/SERVICE, or as NAME outside a project.",
 		Example: "  stellar service ls\n  stellar service ls shop -o wide",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
@@ -62,7 +67,7 @@ func (a *app) serviceLsCommand() *cobra.Command {
 // serviceList defines the table that `stellar service ls` prints. The SINCE column is relative to now.
 func serviceList(now time.Time) listing[api.ServiceInstance] {
 	return listing[api.ServiceInstance]{
-		name: func(s api.ServiceInstance) string { return s.Project + "/" + s.Service },
+		name: func(s api.ServiceInstance) string { return path.Join(s.Project, s.Service) },
 		columns: []column[api.ServiceInstance]{
 			{head: "PROJECT", cell: func(s api.ServiceInstance) string { return s.Project }},
 			{head: "SERVICE", cell: func(s api.ServiceInstance) string { return s.Service }},
@@ -72,6 +77,8 @@ func serviceList(now time.Time) listing[api.ServiceInstance] {
 			{head: "COPY", cell: func(s api.ServiceInstance) string { return string(s.Copy) }},
 			{head: "PUBLISHED", cell: func(s api.ServiceInstance) string { return portsCell(s.PublishedPorts) }},
 			{head: "FORWARDED", cell: func(s api.ServiceInstance) string { return forwardedPortsCell(s.ForwardedPorts) }},
+			{head: "READINESS", cell: func(s api.ServiceInstance) string { return string(s.Readiness) }},
+			{head: "ADDRESS", cell: func(s api.ServiceInstance) string { return addrCell(s.Address) }},
 			{head: "EXPOSED", wide: true, cell: func(s api.ServiceInstance) string { return strings.Join(s.ExposedPorts, ",") }},
 			{head: "NAME", wide: true, cell: func(s api.ServiceInstance) string { return s.Name }},
 			{head: "CONTAINER", wide: true, cell: func(s api.ServiceInstance) string { return idCell(s.Container) }},
@@ -160,9 +167,11 @@ func (a *app) noteUnknownProject(ctx context.Context, cl *client.Client, project
 	all, _ := cl.Services(ctx, "") // Without the list, the note has the general hint.
 	var known []string
 	for _, s := range all.Items {
-		known = append(known, s.Project)
+		if s.Project != "" {
+			known = append(known, s.Project)
+		}
 	}
-	hint := input.Suggest(project, known, "`stellar service ls` lists all projects")
+	hint := input.Suggest(project, known, "`stellar service ls` lists all services")
 	fmt.Fprintf(a.stderr, "no node reports a project %q; %s\n", project, printable(a.renderHint(hint)))
 }
 
@@ -173,7 +182,7 @@ func (a *app) completeProjects(cmd *cobra.Command, args []string, _ string) ([]s
 	}
 	instances := func(cl *client.Client, ctx context.Context) ([]api.ServiceInstance, error) {
 		list, err := cl.Services(ctx, "")
-		return list.Items, err
+		return slices.DeleteFunc(list.Items, func(s api.ServiceInstance) bool { return s.Project == "" }), err
 	}
 	projects, directive := complete(a, cmd, instances, func(s api.ServiceInstance) string { return s.Project })
 	return slices.Compact(projects), directive

@@ -23,11 +23,11 @@ const (
 )
 
 func (a *app) waitCommand() *cobra.Command {
-	return group("wait", "Wait for a node, leader, endpoint or route",
-		"Prints nothing. Exit code 0 once the condition holds, 124 on timeout (default 60s), 5 if\n"+
+	return group("wait", "Wait for a node, leader, endpoint, route or service",
+		"Prints no result. Exit code 0 once the condition holds, 124 on timeout (default 60s), 5 if\n"+
 			"the condition can never hold. Also waits for the agent to start, unless the agent has\n"+
 			"failed and is not being restarted.",
-		a.waitEndpointCommand(), a.waitRouteCommand(),
+		a.waitEndpointCommand(), a.waitRouteCommand(), a.waitServiceCommand(),
 		a.waitStatusCommand("leader", "Wait until the cluster has a leader", "no leader", leaderNow),
 		a.waitReadyCommand())
 }

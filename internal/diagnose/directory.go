@@ -81,7 +81,10 @@ func (b *Backend) directory(ctx context.Context, p *parts) directory {
 		list, _ := b.node.Services(ctx, "") // without reports, names still lead to endpoints
 		return list
 	})
-	d.services = func() []api.ServiceInstance { return reports().Items }
+	// A trace finds labelled containers by their endpoints, and needs the reports only for compose.
+	d.services = func() []api.ServiceInstance {
+		return filter(reports().Items, func(s api.ServiceInstance) bool { return s.Project != "" })
+	}
 	d.modes = sync.OnceValue(func() netmode.View { return netmode.ViewOf(reports()) })
 	d.containers = func() plainnet.Containers { return d.modes().Containers }
 	if !forwarded {

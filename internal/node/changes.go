@@ -33,12 +33,20 @@ func (p *parts) clusterChanged() {
 	p.Ways.Changed()
 	p.Routes.Changed()
 	p.clients.Changed()
+	p.services.Changed()
+}
+
+// hostsChanged is called when a container of any node has come or gone, or its names, readiness or machine have changed.
+func (p *parts) hostsChanged() {
+	p.Forwards.TargetsChanged()
+	p.services.Changed()
 }
 
 // agentChanged implements agent.Config.OnChange.
 func (n *Node) agentChanged(p *parts, change agent.Change) {
 	p.offers.Load().Changed()
 	p.Directory.Changed()
+	p.services.Changed()
 	if change == agent.InterfaceChanged { // Docker may have given the container another address.
 		p.Forwards.TargetsChanged()
 	}

@@ -105,10 +105,11 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 		}
 		n.monitored.Store(&snapshot)
 		if !maps.EqualFunc(last, snapshot, func(a, b monitor.Peer) bool { return a.State == b.State }) {
-			p.Forwards.TargetsChanged()
+			p.hostsChanged()
 		}
 		if !maps.EqualFunc(last, snapshot, func(a, b monitor.Peer) bool { return isUnreachable(a) == isUnreachable(b) }) {
 			p.catalog.Changed()
+			p.services.Changed()
 		}
 	}
 }

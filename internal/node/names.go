@@ -39,7 +39,7 @@ func (n *Node) newNames(p *parts) *feeder.Feeder {
 		},
 		Forwarded: p.Networks.OutboundSubnets,
 		Read:      p.Read, Current: func() bool { return p.Store.QuickStats().Leader != "" },
-		Node: n.id.ID, Own: p.offers.Load(), Fetch: p.FetchHosts, Connected: p.relays.Resend, Changed: p.Forwards.TargetsChanged,
+		Node: n.id.ID, Own: p.offers.Load(), Fetch: p.FetchHosts, Connected: p.relays.Resend, Changed: p.hostsChanged,
 		Version: n.opts.DNSVersion, Start: n.opts.StartDNS, Supervised: os.Getenv("NOTIFY_SOCKET") != "", Logger: n.log,
 	})
 }
@@ -48,9 +48,20 @@ func (n *Node) newNames(p *parts) *feeder.Feeder {
 func (n *Node) newAnnouncer(p *parts) *feeder.Announcer {
 	return feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Endpoints: p.namedLeases, Local: n.localNames, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Logger: n.log,
-		Reported:         p.Forwards.TargetsChanged,
+		Reported:         p.hostsChanged,
 		ReadinessChanged: func() { p.Directory.Changed() }, // The directory is created after the announcer.
 	})
+}
+
+// hosts implements service.Parts.Hosts. Without a leader, the zone is newer than the replicated state.
+func (p *parts) hosts() (all []zone.Host) {
+	if names := p.names.Load(); names != nil {
+		if all, isLoaded := names.Hosts(); isLoaded {
+			return all
+		}
+	}
+	p.View(func(s *ipam.State) { all = feeder.HostsOf(s) })
+	return all
 }
 
 // upstreamProblems describes the dead resolvers of the host; "" without any.

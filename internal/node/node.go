@@ -35,6 +35,7 @@ import (
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/internal/service/clients"
+	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -98,6 +99,7 @@ type parts struct {
 	resolved *resolved.Registrar // nil: switched off
 	clients  *clients.Backend
 	catalog  *catalog.Keeper
+	services *inventory.Watcher
 	joins    *joinClock
 
 	relays *feeder.RelayKeeper

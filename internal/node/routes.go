@@ -132,12 +132,12 @@ func (p *parts) applied(deltas []ipam.Delta) {
 			changed = true
 		case ipam.LeasePut:
 			changed = changed || d.Lease.Owner.Kind == ipam.OwnerClient
-			p.Forwards.TargetsChanged()
+			p.hostsChanged()
 		case ipam.LeaseRemoved:
 			changed = changed || d.Lease.Owner.Kind == ipam.OwnerClient
-			p.Forwards.TargetsChanged()
+			p.hostsChanged()
 		case ipam.ServicePut:
-			p.Forwards.TargetsChanged()
+			p.hostsChanged()
 		}
 	}
 	if changed {

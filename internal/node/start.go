@@ -19,6 +19,7 @@ import (
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/observe/metrics"
 	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -81,6 +82,7 @@ func (n *Node) openStore(ctx context.Context, g *errgroup.Group) (p *parts, err 
 	c := n.opts.Config
 	p = &parts{Parts: service.Parts{DNS: c.DNS.Enabled, Exits: n.exits}, log: n.log, clients: n.clientBackend, catalog: n.catalog, joins: &n.joins}
 	p.Forwards = forwards.New(n.id.ID, filepath.Join(c.DataDir, forwards.File), membership.BootID(), n.log)
+	p.services, p.Hosts = inventory.NewWatcher(n.id.Name, &p.Parts), p.hosts
 	if p.Member, err = n.local.Open(ctx, p.applied); err != nil {
 		return nil, err
 	}
@@ -207,6 +209,7 @@ func (n *Node) publish(p *parts) {
 	p.View(func(s *ipam.State) { n.joins.index.Store(s.Index()) })
 	p.routesReady.Store(p.Routes)
 	n.reg.MustRegister(p.Agent, metrics.Leases(p.Networks, p.Agent, p.Member), metrics.Host(p.Routes, p.Containerd, p.Hold), metrics.Peers(n.peers), metrics.FastPath(p.Net))
+	n.reg.MustRegister(metrics.Services(p.services.ReadyReplicas))
 	n.mu.Lock()
 	n.parts = p
 	n.mu.Unlock()
@@ -247,6 +250,7 @@ func (n *Node) runContainers(ctx context.Context, g *errgroup.Group, p *parts) {
 	g.Go(func() error { return p.External.Run(ctx) })
 	g.Go(func() error { return p.offers.Load().Run(ctx) })
 	g.Go(func() error { return p.Directory.Run(ctx) })
+	g.Go(func() error { return p.services.Run(ctx) })
 	onHint := func(key events.Key) { n.containerHinted(p, key) }
 	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold, onHint}) })
 }

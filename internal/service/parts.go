@@ -41,6 +41,8 @@ type Parts struct {
 
 	// LocalNames returns the names of this node's containers, or nil while they are unknown.
 	LocalNames func() *zone.Local
+	// Hosts returns the running containers of all nodes as this node's DNS knows them. The caller may change the list.
+	Hosts func() []zone.Host
 }
 
 // Ready returns the node's components, or an error that explains why the node is still starting.

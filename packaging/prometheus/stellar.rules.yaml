@@ -47,6 +47,13 @@ groups:
         annotations:
           summary: '{{ $value }} containers of {{ $labels.instance }} are rejected'
           runbook: '/usr/share/doc/stellar/metrics.md#stellarcontainersrejected'
+      - alert: StellarServiceDown
+        expr: 'min by (job, service) (stellar_service_ready_replicas) == 0'
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'the service {{ $labels.service }} has no ready replica'
+          runbook: '/usr/share/doc/stellar/metrics.md#stellarservicedown'
       - alert: StellarAttachSlow
         expr: 'histogram_quantile(0.99, sum by (instance, job, le) (rate(stellar_attach_duration_seconds_bucket{phase="total"}[15m]))) > 1'
         for: 15m

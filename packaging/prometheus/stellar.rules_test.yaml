@@ -92,6 +92,23 @@ tests:
             exp_annotations:
               runbook: '/usr/share/doc/stellar/metrics.md#stellarcontainersrejected'
               summary: '2 containers of a are rejected'
+  - name: StellarServiceDown
+    interval: 1m
+    input_series:
+      - {series: 'stellar_service_ready_replicas{instance="a", job="stellar", service="db"}', values: '2x5 0x2000'}
+      - {series: 'stellar_service_ready_replicas{instance="b", job="stellar", service="db"}', values: '2x5 0x2000'}
+      - {series: 'stellar_service_ready_replicas{instance="b", job="stellar", service="shop/web"}', values: '2x5 1x2000'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: StellarServiceDown
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: StellarServiceDown
+        exp_alerts:
+          - exp_labels: {job: 'stellar', service: 'db', severity: 'critical'}
+            exp_annotations:
+              runbook: '/usr/share/doc/stellar/metrics.md#stellarservicedown'
+              summary: 'the service db has no ready replica'
   - name: StellarAttachSlow
     interval: 1m
     input_series:

@@ -10,12 +10,13 @@ import (
 	"stellar.io/stellar/internal/project"
 )
 
-// WithServices returns a copy of the report, extended with the problems of compose services on all nodes. It has no
+// WithServices returns a copy of the report, extended with the problems of the services on all nodes. It has no
 // side effects.
 //
 // Each root cause appears once:
 //   - Replicas with the same failure on one node share a finding.
 //   - If a forwarded port fails because its service has failed, only the service is reported.
+//   - If a service is down because its machine does not answer, and a finding explains that, the service gets a note.
 func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckReport {
 	r.Items = slices.Clone(r.Items)
 	for _, s := range services {
@@ -28,6 +29,10 @@ func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckRe
 		if s.Problem == nil {
 			continue
 		}
+		if s.Readiness == api.ReplicaUnreachable && slices.ContainsFunc(r.Items, cutsOffNode) {
+			r.Advice = appendOnce(r.Advice, s.Problem.Message)
+			continue
+		}
 		r.Items = slices.DeleteFunc(r.Items, func(f api.CheckFinding) bool { return followsFrom(f, s, services) })
 		if !slices.ContainsFunc(r.Items, func(f api.CheckFinding) bool { return explainsService(f, s) }) {
 			r.Items = insertFinding(r.Items, withAffected(s, services))
@@ -36,12 +41,17 @@ func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckRe
 	return r
 }
 
+// cutsOffNode reports whether a finding can be the reason why another machine does not answer.
+func cutsOffNode(f api.CheckFinding) bool {
+	return f.Severity == api.SeverityError && (f.Code == cause.PeerUnreachable || cause.KindOf(f.Code).Is(cause.OnPath))
+}
+
 // StoppedServiceNotes returns a note for each service of a split project that runs nowhere, while the project runs on another
 // machine. It is no finding, because a user has stopped or removed the container. A finished job gets no note.
 func StoppedServiceNotes(services []api.ServiceInstance, placements []api.Placement) (notes []string) {
 	for _, s := range services {
 		isDown := s.State == api.ServiceStopped || s.State == api.ServiceAbsent
-		if !isDown || s.Copy != "" {
+		if !isDown || s.Copy != "" || s.Project == "" {
 			continue
 		}
 		members := project.On(s.Node, s.Project, placements).Members()
@@ -86,7 +96,7 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 			return slices.ContainsFunc(target.ForwardedPorts, func(p api.PortForward) bool { return f.Subject == p.Node+":"+p.Listen() })
 		}
 		hasWorkingTarget := slices.ContainsFunc(all, func(other api.ServiceInstance) bool {
-			return isTarget(other) && other.State == api.ServiceRunning && other.Problem == nil
+			return isTarget(other) && other.Readiness.Serves() && other.Problem == nil
 		})
 		return isTarget(s) && !hasWorkingTarget
 	case cause.ComposeOverride:

@@ -12,9 +12,17 @@ import (
 func TestOneFindingForOneFailedService(t *testing.T) {
 	t.Parallel()
 	port := api.PortForward{Node: "server", PublishedPort: api.PublishedPort{Protocol: "tcp", HostPort: 80}}
-	running := api.ServiceInstance{Node: "home", Name: "shop-app-1", State: api.ServiceRunning, ForwardedPorts: []api.PortForward{port}}
+	running := api.ServiceInstance{Node: "home", Name: "shop-app-1", State: api.ServiceRunning, Readiness: api.ReplicaReady, ForwardedPorts: []api.PortForward{port}}
 	crashed := running
 	crashed.State, crashed.Problem = api.ServiceCrashed, &api.CheckFinding{Node: "home", Code: cause.ServiceCrashed, Subject: "shop/app"}
+	crashed.Readiness = api.ReplicaNotRunning
+	standby := running
+	standby.Readiness = api.ReplicaProbeFails
+	down := standby
+	down.Problem = &api.CheckFinding{Node: "home", Code: cause.ServiceDown, Subject: "db"}
+	cutOff := down
+	cutOff.Readiness = api.ReplicaUnreachable
+	deadPeer := api.CheckFinding{Node: "server", Code: cause.PeerUnreachable, Severity: api.SeverityError, Subject: "home"}
 	deadPort := api.CheckFinding{Node: "server", Code: cause.PortForward, Subject: "server:80/tcp"}
 	takenPort := api.CheckFinding{Node: "home", Code: cause.DockerPort, Subject: "shop-app-1"}
 	for _, tt := range []struct {
@@ -25,6 +33,9 @@ func TestOneFindingForOneFailedService(t *testing.T) {
 	}{
 		{"all replicas have crashed", deadPort, []api.ServiceInstance{crashed, crashed}, []string{cause.ServiceCrashed}},
 		{"the port fails although a replica runs", deadPort, []api.ServiceInstance{crashed, running}, []string{cause.ServiceCrashed, cause.PortForward}},
+		{"all probes fail", deadPort, []api.ServiceInstance{down, standby}, []string{cause.ServiceDown}},
+		{"the replica's machine is dead", deadPeer, []api.ServiceInstance{cutOff}, []string{cause.PeerUnreachable}},
+		{"nothing explains an unreachable replica", deadPort, []api.ServiceInstance{cutOff}, []string{cause.ServiceDown}},
 		{"the cause of the crash is known", takenPort, []api.ServiceInstance{crashed}, []string{cause.DockerPort}},
 	} {
 		var got []string

@@ -29,17 +29,6 @@ type serviceRow struct {
 // isLabelled reports whether the row is a container with the label stellar.io/service.
 func (r serviceRow) isLabelled() bool { return r.Project == "" && r.External == nil }
 
-// listServices returns what `stellar service ls` lists, and the containers with the label stellar.io/service.
-func listServices(ctx context.Context, src Source) (api.ServiceList, error) {
-	list, err := src.Services(ctx, "")
-	if err != nil {
-		return api.ServiceList{}, err
-	}
-	replicas, err := src.Replicas(ctx)
-	list.Items = slices.Concat(list.Items, replicas)
-	return list, err
-}
-
 func isFailing(s api.ExternalService) bool {
 	return s.State != api.ExternalAnswering && s.State != api.ExternalUnknown
 }

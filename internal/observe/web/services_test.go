@@ -13,11 +13,11 @@ import (
 )
 
 func (f *fake) Services(context.Context, string) (api.ServiceList, error) {
-	return answerOf(f, "Services", func() api.ServiceList { return f.services })
-}
-
-func (f *fake) Replicas(context.Context) ([]api.ServiceInstance, error) {
-	return answerOf(f, "Replicas", func() []api.ServiceInstance { return slices.Clone(f.replicas) })
+	return answerOf(f, "Services", func() api.ServiceList {
+		list := f.services
+		list.Items = slices.Concat(list.Items, f.replicas)
+		return list
+	})
 }
 
 // serviceRequests returns how often the page's server has asked for services.

@@ -47,7 +47,7 @@ func newViews(src Source) *views {
 		return src.PortForwards(ctx, api.PortForwardQuery{Probe: true})
 	})
 	v.overviewForwards = newCached(peerInterval, (&sparingProber{src: src}).list)
-	v.services = newCached(peerInterval, func(ctx context.Context) (api.ServiceList, error) { return listServices(ctx, src) })
+	v.services = newCached(peerInterval, func(ctx context.Context) (api.ServiceList, error) { return src.Services(ctx, "") })
 	v.public = newCached(peerInterval, src.PublicPorts)
 	v.networks = newCached(viewTTL, func(ctx context.Context) (networkView, error) { return v.listNetworks(ctx, src) })
 	v.names = newCached(viewTTL, func(ctx context.Context) ([]nameRow, error) { return listNames(ctx, src) })

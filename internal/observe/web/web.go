@@ -48,8 +48,6 @@ type Source interface {
 	PublicPorts(ctx context.Context) (api.PublicView, error)
 	// Services asks all nodes for the services of a compose project, or of all projects for "".
 	Services(ctx context.Context, project string) (api.ServiceList, error)
-	// Replicas returns the running containers with the label stellar.io/service, as instances without a project.
-	Replicas(ctx context.Context) ([]api.ServiceInstance, error)
 	Topology(ctx context.Context) (Topology, error)
 	Networks(ctx context.Context) ([]api.Network, []api.NetworkGrant, error)
 	// Names returns the zone of this node's DNS server. The caller may modify the result.

@@ -34,7 +34,7 @@ func TestVisibleToPeers(t *testing.T) {
 func TestPeerCannotForgeItsContainersNode(t *testing.T) {
 	t.Parallel()
 	forged := api.ContainerNetworks{Name: "app", Node: "home", Local: true}
-	list := joinReports(report{}, map[string]report{"server": {docker: []api.ContainerNetworks{forged}}}, nil)
+	list := joinReports(report{}, map[string]report{"server": {docker: []api.ContainerNetworks{forged}}}, clusterView{})
 	if diff := cmp.Diff([]api.ContainerNetworks{{Name: "app", Node: "server"}}, list.DockerContainers); diff != "" {
 		t.Error(diff)
 	}

@@ -1,6 +1,9 @@
 package inventory
 
 import (
+	"slices"
+	"strings"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
@@ -26,4 +29,38 @@ func addUnreported(s *ipam.State, reports map[string]report) {
 		}
 		reports[node.Name] = r
 	}
+}
+
+// externalReadiness derives an external service's readiness from its state.
+func (v *clusterView) externalReadiness(s api.ExternalService) api.Readiness {
+	isTCP := func(port string) bool { return strings.HasSuffix(port, "/tcp") }
+	hasOnlyUDP := len(s.Ports) > 0 && !slices.ContainsFunc(s.Ports, isTCP)
+	switch machine := v.machines[s.Node]; {
+	case s.State == api.ExternalDetached:
+		return api.ReplicaNoAddress
+	case s.State == api.ExternalAnswering, hasOnlyUDP:
+		return api.ReplicaReady
+	case s.State != api.ExternalUnknown:
+		return api.ReplicaProbeFails
+	case machine.Dead || machine.Unreachable:
+		return api.ReplicaUnreachable
+	}
+	return api.ReplicaUnknown
+}
+
+// externalReplica describes an external service as the one replica of a labelled service.
+func externalReplica(s api.ExternalService) api.ServiceInstance {
+	return api.ServiceInstance{
+		Service: s.Name, ServiceLabel: s.Name, Node: s.Node, Local: s.Local, Name: s.Name, Namespace: external.Namespace,
+		Address: s.Address, Readiness: s.Readiness, Reason: s.Reason,
+	}
+}
+
+// Replicas returns the replicas of all services in a list, including the external ones.
+func Replicas(list api.ServiceList) []api.ServiceInstance {
+	replicas := slices.Clone(list.Items)
+	for _, s := range list.External {
+		replicas = append(replicas, externalReplica(s))
+	}
+	return replicas
 }

@@ -33,7 +33,7 @@ func TestExternalServicesOfAllNodes(t *testing.T) {
 	addUnreported(state, reports)
 	own := []api.ExternalService{{Name: "zigbee", Node: "server", Local: true, State: api.ExternalAnswering}}
 	var got []string
-	for _, s := range joinReports(report{external: own}, reports, nil).External {
+	for _, s := range joinReports(report{external: own}, reports, clusterView{}).External {
 		got = append(got, fmt.Sprint(s.Name, " ", s.Node, " ", s.Local, " ", s.State))
 	}
 	if diff := cmp.Diff([]string{"nas home false unknown", "printer attic false silent", "zigbee server true answering"}, got); diff != "" {

@@ -1,5 +1,5 @@
 // Package inventory reports a node's services from its directory of containers, and merges all nodes' reports for
-// `stellar service ls`.
+// `stellar service ls`. Its Watcher notices a service that has no ready replica.
 //
 // A report covers only the containers of Stellar's networks and compose projects, including stopped containers. It is
 // collected on demand, and is never replicated by Raft. If a node or a container engine does not answer, its services

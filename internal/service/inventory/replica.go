@@ -2,115 +2,201 @@ package inventory
 
 import (
 	"cmp"
-	"context"
-	"fmt"
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/directory"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
+	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 )
 
-// The states of a replica. Those besides replicaReady are the words of `stellar dns ls`.
-const (
-	replicaReady    api.ServiceState = "ready"
-	replicaNotReady api.ServiceState = "not ready"
-	replicaDraining api.ServiceState = "draining"
-	replicaSilent   api.ServiceState = "machine does not answer"
-)
-
-// Replicas returns the running containers of all nodes that have the label stellar.io/service, without asking those
-// nodes. Service is the label's value, and Project is empty. State is "ready", or the reason why DNS avoids the
-// container. If no replica of a service can serve, one of them has a Problem.
-func (inv *Inventory) Replicas(context.Context) (replicas []api.ServiceInstance, _ error) {
-	p, err := inv.parts()
-	if err != nil {
-		return nil, err
+// describeContainer returns the replica that one of this node's containers is, without its node and forwarded ports.
+func describeContainer(c directory.Container, kind api.ServiceCopy) api.ServiceInstance {
+	s := api.ServiceInstance{
+		Project: c.Project, Service: cmp.Or(c.Service, c.ServiceLabel), ServiceLabel: c.ServiceLabel, Copy: kind,
+		Name: c.Name, Namespace: c.Namespace, Container: c.ID,
+		State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: cmp.Or(c.Reason, c.Notice),
+		Networks: c.Networks, PlainEngine: c.PlainEngine, Stateless: c.Stateless,
+		ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts,
 	}
-	_, directory := p.Forwards.Routes()
-	monitored := p.Monitored()
-	p.View(func(s *ipam.State) { replicas = replicasOf(s, directory, monitored) })
-	markUnserved(replicas)
-	return replicas, nil
+	for _, network := range c.Networks {
+		s.Address = cmp.Or(s.Address, c.Addresses[network])
+	}
+	s.Readiness = readinessOf(s, c.Notice != "")
+	// A database that is shut down exits with code 0 too. Unlike a job, it has declared a port.
+	if s.Readiness == api.ReplicaFinished && declaresPort(c) {
+		s.Readiness = api.ReplicaNotRunning
+	}
+	return s
 }
 
-func replicasOf(s *ipam.State, directory forwards.Directory, monitored monitor.Snapshot) (replicas []api.ServiceInstance) {
-	type key struct {
-		node  ipam.NodeID
-		owner string
+// declaresPort reports whether a container has stellar.io/ready or stellar.io/ports, as a label or as an annotation.
+func declaresPort(c directory.Container) bool {
+	hasLabel := c.Labels[labels.Ready] != "" || c.Labels[labels.Ports] != ""
+	hasPort := func(e directory.Endpoint) bool { return e.Ready != 0 || e.Names.Ports != "" }
+	return hasLabel || slices.ContainsFunc(c.Endpoints, hasPort)
+}
+
+// readinessOf returns an instance's readiness as its own node sees it. It takes each container that has exited with
+// code 0 for a job.
+func readinessOf(s api.ServiceInstance, failsProbe bool) api.Readiness {
+	switch {
+	case s.Copy == api.CopyStray:
+		return api.ReplicaStray
+	case s.State == api.ServiceUnknown:
+		return api.ReplicaUnknown
+	case s.State == api.ServiceCompleted:
+		return api.ReplicaFinished
+	case s.State == api.ServicePaused:
+		return api.ReplicaPaused
+	case s.State != api.ServiceRunning:
+		return api.ReplicaNotRunning
+	case len(s.Networks) > 0 && !s.Address.IsValid():
+		return api.ReplicaNoAddress
+	case failsProbe:
+		return api.ReplicaProbeFails
+	case s.Health == api.HealthUnhealthy:
+		return api.ReplicaUnhealthy
+	case s.Health == api.HealthStarting:
+		return api.ReplicaStarting
 	}
-	index := map[key]int{} // A container has one lease in each of its networks.
-	for subnet := range s.Subnets() {
-		for lease := range s.Services(subnet.SubnetKey) {
-			host, isRunning := zone.HostOf(s, lease)
-			if !isRunning || !directory.TargetOf(host).ByLabel {
-				continue
-			}
-			i, isListed := index[key{host.Node, host.Owner}]
-			if !isListed {
-				node, _ := s.Node(host.Node)
-				i, index[key{host.Node, host.Owner}] = len(replicas), len(replicas)
-				replicas = append(replicas, describeReplica(host, node, monitored.Of(node.ID)))
-			}
-			replicas[i].Networks = append(replicas[i].Networks, host.Network)
-			for _, f := range directory.PortsTo(host) {
-				replicas[i].ForwardedPorts = append(replicas[i].ForwardedPorts, portadmin.Describe(f))
+	return api.ReplicaReady
+}
+
+// clusterView is what a node knows about the services of all nodes without asking them.
+type clusterView struct {
+	self       string // this node's name
+	placements []api.Placement
+	machines   map[string]zone.MachineState // by node name
+	// running holds the replicas that the nodes have published for DNS. It covers the nodes that do not answer, and
+	// those of an earlier release, which report neither labelled containers nor readiness.
+	running []api.ServiceInstance
+}
+
+// viewCluster returns the node self's view of a project's services, or of all services if project is empty.
+func viewCluster(p *service.Parts, self, project string) clusterView {
+	v := clusterView{self: self, placements: placementsOf(p, project), machines: map[string]zone.MachineState{}}
+	monitored, names := p.Monitored(), map[ipam.NodeID]string{}
+	p.View(func(s *ipam.State) {
+		for node := range s.Nodes() {
+			if !node.Removed {
+				machine := zone.MachineStateOf(monitored.Of(node.ID))
+				machine.Draining = node.Draining
+				names[node.ID], v.machines[node.Name] = node.Name, machine
 			}
 		}
-	}
-	slices.SortFunc(replicas, func(a, b api.ServiceInstance) int {
-		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name))
 	})
-	return replicas
+	_, ports := p.Forwards.Routes()
+	hosts := slices.DeleteFunc(p.Hosts(), func(h zone.Host) bool { return project != "" && h.Project != project })
+	v.addRunning(hosts, names, ports)
+	return v
 }
 
-func describeReplica(host zone.Host, node ipam.Node, peer monitor.Peer) api.ServiceInstance {
-	replica := api.ServiceInstance{Service: host.Services[0], Node: node.Name, Name: host.Name}
-	replica.Namespace, replica.Container, _ = strings.Cut(host.Owner, "/")
-	machine := zone.MachineStateOf(peer)
-	machine.Draining = node.Draining
-	switch rank, _ := zone.RankReplica(&host, machine); rank {
-	case zone.RankPreferred:
-		replica.State = replicaReady
-	case zone.RankDraining:
-		replica.State = replicaDraining
-	case zone.RankDead, zone.RankUnreachable:
-		replica.State = replicaSilent
-	default:
-		replica.State = replicaNotReady
-	}
-	return replica
-}
-
-// markUnserved sets Problem in the first replica of each service that has no ready replica. A replica on a draining
-// node still serves.
-func markUnserved(replicas []api.ServiceInstance) {
-	type key struct{ namespace, service string }
-	keyOf := func(r api.ServiceInstance) key {
-		return key{zone.NamespaceOf(r.Namespace + "/" + r.Container), r.Service}
-	}
-	settled := map[key]bool{}
-	for _, r := range replicas {
-		if r.State == replicaReady || r.State == replicaDraining {
-			settled[keyOf(r)] = true
+// addRunning adds one replica for each container among the hosts that belongs to a service on one of the named nodes.
+func (v *clusterView) addRunning(hosts []zone.Host, nodeNames map[ipam.NodeID]string, ports forwards.Directory) {
+	hosts = slices.DeleteFunc(hosts, func(h zone.Host) bool {
+		return nodeNames[h.Node] == "" || ports.TargetOf(h).Service == ""
+	})
+	slices.SortFunc(hosts, func(a, b zone.Host) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Network, b.Network))
+	})
+	for i, host := range hosts {
+		// A container has one host in each of its networks.
+		if i == 0 || hosts[i-1].Node != host.Node || hosts[i-1].Owner != host.Owner {
+			v.running = append(v.running, v.describeHost(host, ports.TargetOf(host), nodeNames[host.Node]))
+		}
+		replica := &v.running[len(v.running)-1]
+		replica.Networks = append(replica.Networks, host.Network)
+		for _, f := range ports.PortsTo(host) {
+			replica.ForwardedPorts = append(replica.ForwardedPorts, portadmin.Describe(f))
 		}
 	}
-	for i, r := range replicas {
-		if settled[keyOf(r)] {
+}
+
+func (v *clusterView) describeHost(host zone.Host, target ipam.PortTarget, node string) api.ServiceInstance {
+	s := api.ServiceInstance{
+		Project: host.Project, Service: target.Service, Node: node, Local: node == v.self,
+		Name: host.Name, Address: host.Addr, State: api.ServiceRunning,
+	}
+	namespace, id, _ := strings.Cut(host.Owner, "/")
+	s.Namespace, s.Container = dockerstate.PlainNamespace(namespace), id
+	if host.Kind == zone.KindAttachment {
+		s.Namespace = host.Namespace()
+	}
+	if target.ByLabel {
+		s.ServiceLabel = target.Service
+	}
+	if s.Project != "" {
+		s.Service = v.composeServiceOf(host, node)
+	}
+	switch rank, _ := zone.RankReplica(&host, v.machines[node]); rank {
+	case zone.RankPreferred:
+		s.Readiness = api.ReplicaReady
+	case zone.RankDraining:
+		s.Readiness = api.ReplicaDraining
+	case zone.RankUnhealthy:
+		s.Readiness = api.ReplicaUnhealthy
+	case zone.RankNotReady:
+		s.Readiness = api.ReplicaProbeFails
+	case zone.RankUnreachable, zone.RankDead:
+		s.Readiness = api.ReplicaUnreachable
+	}
+	return s
+}
+
+// composeServiceOf returns a host's compose service as the compose file spells it. A host has its service in lower
+// case, and only among its other names if it has the label stellar.io/service.
+func (v *clusterView) composeServiceOf(host zone.Host, node string) string {
+	isService := func(name string) bool {
+		name = strings.ToLower(name)
+		return name == host.Services[0] || host.ServiceByLabel && host.IsCalled(name)
+	}
+	for _, p := range v.placements {
+		if p.Node != node || p.Project != host.Project {
 			continue
 		}
-		settled[keyOf(r)] = true
-		replicas[i].Problem = &api.CheckFinding{
-			Node: r.Node, Severity: api.SeverityError, Subject: r.Service, Message: fmt.Sprintf("the service %s has no ready replica", r.Service),
-			Mend: "on node " + r.Node + ", this shows the reason: stellar ps -o wide",
-		}
-		if r.State == replicaSilent {
-			replicas[i].Problem.Mend = cause.FixPeer(r.Node)
+		if i := slices.IndexFunc(p.Services, isService); i >= 0 {
+			return p.Services[i]
 		}
 	}
+	return host.Services[0]
+}
+
+// complete returns a node's reported instances with what the view adds to them. The node may be silent, or of an
+// earlier release, or one of its engines may be down.
+func (v *clusterView) complete(node string, r report) (items []api.ServiceInstance) {
+	unreported := map[string]api.ServiceInstance{}
+	for _, s := range v.running {
+		if s.Node == node {
+			unreported[s.Container] = s
+		}
+	}
+	for _, s := range r.items {
+		if s.Readiness == "" {
+			published := unreported[s.Container]
+			s.ServiceLabel, s.Address = published.ServiceLabel, published.Address
+			s.Readiness = readinessOf(s, published.Readiness == api.ReplicaProbeFails)
+		}
+		if s.Readiness == api.ReplicaReady && v.machines[node].Draining {
+			s.Readiness = api.ReplicaDraining
+		}
+		delete(unreported, s.Container)
+		items = append(items, s)
+	}
+	for _, s := range unreported {
+		if r.err != nil {
+			s.State, s.Reason = api.ServiceUnknown, r.err.Error()
+		}
+		// A node that answers has reported each of its compose services, if only as unknown.
+		if r.err != nil || s.Project == "" {
+			items = append(items, s)
+		}
+	}
+	return items
 }

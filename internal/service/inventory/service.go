@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -49,18 +50,13 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 	if err != nil {
 		return api.ServiceList{}, err
 	}
-	match := func(name string) bool {
-		isRequested := project == "" || name == project
-		return name != "" && isRequested
-	}
-	placements := slices.DeleteFunc(p.Networks.Placements(), func(pl api.Placement) bool { return !match(pl.Project) })
 	ownReport := func() (r report) {
 		var probing sync.WaitGroup
 		var external []api.ExternalService
 		if project == "" {
 			probing.Go(func() { external = externaladmin.List(ctx, p, inv.node) })
 		}
-		r = inv.ownServices(ctx, p, match, placements)
+		r, _ = ownServices(ctx, p, inv.node, project) // The report has the services of a failed engine as unknown.
 		probing.Wait()
 		r.external = external
 		return r
@@ -72,40 +68,48 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 	}
 	if p.Removed() != nil {
 		// This node is no longer a member. Ignore the former peers, which its outdated replica may still list.
-		placements = slices.DeleteFunc(placements, func(pl api.Placement) bool { return !pl.Local })
-		return joinReports(ownReport(), nil, placements), nil
+		placements := slices.DeleteFunc(placementsOf(p, project), func(pl api.Placement) bool { return !pl.Local })
+		return joinReports(ownReport(), nil, clusterView{self: inv.node, placements: placements}), nil
 	}
 	var own report
 	var collecting sync.WaitGroup
 	collecting.Go(func() { own = ownReport() })
-	reports := askPeers(ctx, p, project, placements)
+	reports := askPeers(ctx, p, project)
 	collecting.Wait()
 	if project == "" {
 		p.View(func(s *ipam.State) { addUnreported(s, reports) })
 	}
-	return joinReports(own, reports, placements), nil
+	return joinReports(own, reports, viewCluster(p, inv.node, project)), nil
 }
 
-// ownServices lists this node's service instances in the matching compose projects. There is one item per container,
-// and a placeholder for each assigned service whose container was not found. The report also has
-// Docker's containers and networks, whatever their project.
-func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match func(string) bool, placements []api.Placement) report {
+// placementsOf returns the placements of a project on all nodes. An empty project selects all projects.
+func placementsOf(p *service.Parts, project string) []api.Placement {
+	isOther := func(pl api.Placement) bool { return project != "" && pl.Project != project }
+	return slices.DeleteFunc(p.Networks.Placements(), isOther)
+}
+
+// ownServices lists this node's service instances in a project, or all of them. There is one item per container, and a
+// placeholder for each assigned service whose container was not found. The report also has Docker's containers and
+// networks, whatever their project. After an error, it covers the engine that has answered.
+func ownServices(ctx context.Context, p *service.Parts, node, project string) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
-	now := p.Directory.Read(ctx, func(project, _ string) bool { return match(project) })
+	now := p.Directory.Read(ctx, func(name, serviceLabel string) bool {
+		if project != "" {
+			return name == project
+		}
+		return name != "" || serviceLabel != ""
+	})
 	var items []api.ServiceInstance
-	projects := p.Networks.Projects()
+	projects, placements := p.Networks.Projects(), placementsOf(p, project)
 	_, ports := p.Forwards.Routes()
 	for _, c := range now.Containers {
-		if c.Service == "" {
+		if isOneOff := c.Project != "" && c.Service == ""; isOneOff {
 			continue
 		}
-		items = append(items, api.ServiceInstance{
-			Project: c.Project, Service: c.Service, Name: c.Name, Namespace: c.Namespace, Container: c.ID,
-			State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: cmp.Or(c.Reason, c.Notice), Copy: copyOf(c, projects, placements),
-			Networks: c.Networks, PlainEngine: c.PlainEngine, Stateless: c.Stateless,
-			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: portadmin.ForwardedTo(c, p.Subnet.Node, ports),
-		})
+		s := describeContainer(c, copyOf(c, projects, placements))
+		s.ForwardedPorts = portadmin.ForwardedTo(c, p.Subnet.Node, ports)
+		items = append(items, s)
 	}
 	for _, placement := range placements {
 		if placement.Local {
@@ -113,12 +117,15 @@ func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match f
 		}
 	}
 	for i := range items {
-		items[i].Node, items[i].Local = inv.node, true
+		items[i].Node, items[i].Local = node, true
 	}
-	return report{items: items, docker: containerNetworks(now, inv.node), networks: dockerNetworkNames(now, inv.node)}
+	return report{items: items, docker: containerNetworks(now, node), networks: dockerNetworkNames(now, node)}, now.Err()
 }
 
 func copyOf(c directory.Container, saved record.File, placements []api.Placement) api.ServiceCopy {
+	if c.Project == "" {
+		return ""
+	}
 	// Verdict normally uses a container's mounts to tell a stray copy, which stores data, from a stateless replica. The
 	// mounts can be omitted here, because the agent already recorded each stray container when it started.
 	switch saved.Verdict(workload.Container{ID: c.ID, Project: c.Project, Service: c.Service, Networks: c.Networks}, placements) {
@@ -147,15 +154,21 @@ func withoutContainer(p api.Placement, reported []api.ServiceInstance, incomplet
 			// The report is incomplete, so the service may still be running.
 			item.State, item.Reason = api.ServiceUnknown, incomplete.Error()
 		}
+		item.Readiness = readinessOf(item, false)
 		items = append(items, item)
 	}
 	return items
 }
 
 // askPeers returns the other nodes' reports by node name.
-func askPeers(ctx context.Context, p *service.Parts, project string, placements []api.Placement) map[string]report {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+func askPeers(ctx context.Context, p *service.Parts, project string) map[string]report {
+	timeout := peerTimeout
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < timeout {
+		timeout = time.Until(deadline) / 2 // A caller in a hurry still gets its answer.
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	placements := placementsOf(p, project)
 	var mu sync.Mutex // guards reports
 	reports := map[string]report{}
 	monitored := p.Monitored()
@@ -184,16 +197,13 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project stri
 }
 
 // joinReports merges this node's services and the peers' reports into one sorted list. It has no side effects.
-func joinReports(own report, reports map[string]report, placements []api.Placement) api.ServiceList {
-	list := api.ServiceList{Items: own.items, External: own.external, DockerContainers: own.docker, DockerNetworks: own.networks}
+func joinReports(own report, reports map[string]report, v clusterView) api.ServiceList {
+	list := api.ServiceList{
+		Items: joinInstances(own, reports, v), External: own.external, DockerContainers: own.docker, DockerNetworks: own.networks,
+	}
 	for node, r := range reports {
 		if r.err != nil {
 			list.Silent = append(list.Silent, api.SilentNode{Node: node, Error: r.err.Error()})
-		}
-		for _, item := range r.items {
-			// Overwrite the node name, because a peer could forge it.
-			item.Node, item.Local = node, false
-			list.Items = append(list.Items, item)
 		}
 		for _, s := range r.external {
 			s.Node, s.Local = node, false
@@ -208,18 +218,8 @@ func joinReports(own report, reports map[string]report, placements []api.Placeme
 			list.DockerNetworks = append(list.DockerNetworks, n)
 		}
 	}
-	for _, p := range placements {
-		r, wasAsked := reports[p.Node]
-		if !wasAsked {
-			r.err = errNoAddress
-		}
-		if !p.Local && r.err != nil {
-			list.Items = append(list.Items, withoutContainer(p, nil, r.err)...)
-		}
-	}
-	// Recompute the Problem field instead of trusting a peer's value. The field tells the user which command to run.
-	for i, item := range list.Items {
-		list.Items[i].Problem = problemOf(item, list.Items, placements)
+	for i, s := range list.External {
+		list.External[i].Readiness = v.externalReadiness(s)
 	}
 	slices.SortFunc(list.DockerContainers, func(a, b api.ContainerNetworks) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name))
@@ -228,8 +228,45 @@ func joinReports(own report, reports map[string]report, placements []api.Placeme
 	slices.SortFunc(list.External, func(a, b api.ExternalService) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node))
 	})
-	slices.SortFunc(list.Items, func(a, b api.ServiceInstance) int {
+	return list
+}
+
+// joinInstances returns the sorted instances of all nodes, with their problems.
+func joinInstances(own report, reports map[string]report, v clusterView) []api.ServiceInstance {
+	peers := map[string]report{}
+	for _, p := range v.placements {
+		if !p.Local {
+			peers[p.Node] = report{err: errNoAddress}
+		}
+	}
+	for _, s := range v.running {
+		if !s.Local {
+			peers[s.Node] = report{err: errNoAddress}
+		}
+	}
+	maps.Copy(peers, reports)
+	items := v.complete(v.self, own)
+	for node, r := range peers {
+		onNode := v.complete(node, r)
+		for _, p := range v.placements {
+			if p.Node == node && !p.Local && r.err != nil {
+				onNode = append(onNode, withoutContainer(p, onNode, r.err)...)
+			}
+		}
+		for _, s := range onNode {
+			s.Node, s.Local = node, false // A peer could forge them.
+			items = append(items, s)
+		}
+	}
+	slices.SortFunc(items, func(a, b api.ServiceInstance) int {
 		return cmp.Or(cmp.Compare(a.Project, b.Project), cmp.Compare(a.Service, b.Service), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name))
 	})
-	return list
+	// Recompute the Problem field instead of trusting a peer's value. The field tells the user which command to run.
+	for i, s := range items {
+		items[i].Problem = problemOf(s, items, v.placements)
+	}
+	for _, s := range group(items, v.placements) {
+		s.markDown()
+	}
+	return items
 }

@@ -18,6 +18,8 @@ import (
 
 // problemOf returns the `stellar check` finding for a service instance, or nil if the instance has no problem. A
 // finished job or a container that a user has stopped is not a problem. The argument all holds the instances of all nodes.
+//
+// Only a container of compose has a problem of its own. With ctr, a stop looks like a crash.
 func problemOf(s api.ServiceInstance, all []api.ServiceInstance, placements []api.Placement) *api.CheckFinding {
 	finding := func(code, predicate, fix string) *api.CheckFinding {
 		return &api.CheckFinding{
@@ -32,7 +34,7 @@ func problemOf(s api.ServiceInstance, all []api.ServiceInstance, placements []ap
 		dataNodes = dataNodesOf(s, placements)
 	}
 	switch {
-	case s.State == api.ServiceStopped, s.State == api.ServiceCompleted, s.State == api.ServiceCreated:
+	case s.Project == "", s.State == api.ServiceStopped, s.State == api.ServiceCompleted, s.State == api.ServiceCreated:
 		return nil
 	case isAbsentOn(dataNodes, s, all):
 		return finding(cause.ServiceStray,

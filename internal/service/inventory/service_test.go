@@ -20,7 +20,7 @@ func TestJoinReports(t *testing.T) {
 	}
 	list := joinReports(report{},
 		map[string]report{"home": {items: []api.ServiceInstance{crashed}}, "off": {err: errNoAnswer}},
-		[]api.Placement{placed("home", "db"), placed("off", "jobs"), placed("unlisted", "web")})
+		clusterView{placements: []api.Placement{placed("home", "db"), placed("off", "jobs"), placed("unlisted", "web")}})
 	var got []string
 	for _, s := range list.Items {
 		got = append(got, fmt.Sprint(s.Service, " ", s.Node, " ", s.State))

@@ -3,11 +3,8 @@ package portadmin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
-
-	"al.essio.dev/pkg/shellescape"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
@@ -65,20 +62,8 @@ func findStartCommand(ctx context.Context, p *Parts, target ipam.PortTarget) str
 	for _, c := range now.Containers {
 		isDown := c.IsStopped() || c.State == api.ServiceRestarting
 		if isDown && !c.Stray && target.IsSame(d.TargetOf(hostOf(c))) {
-			return startCommand(c)
+			return netmode.StartCommand(api.ServiceInstance{Namespace: c.Namespace, Name: c.Name, Container: c.ID, State: c.State})
 		}
 	}
 	return ""
-}
-
-func startCommand(c directory.Container) string {
-	if !isOfCtr(c) {
-		return netmode.EngineCommand(c.Namespace, c.Name, "start")
-	}
-	ctr, id := "ctr --namespace "+shellescape.Quote(c.Namespace), shellescape.Quote(c.ID)
-	start := fmt.Sprintf("%s task start -d %s", ctr, id)
-	if hasExitedTask := c.State == api.ServiceCompleted || c.State == api.ServiceCrashed; hasExitedTask {
-		return fmt.Sprintf("%s task rm %s && %s", ctr, id, start)
-	}
-	return start
 }

@@ -142,6 +142,12 @@ func (w *World) consequences(n int) (may []Finding) {
 	if len(w.Members(w.IsServer)) >= 3 && len(w.Members(w.IsServer, w.cutOff)) > 0 { // One of three voters is missing.
 		may = append(may, Finding{"quorum", "raft"})
 	}
+	allReplicasSuffer := !slices.ContainsFunc(w.Containers, func(c Container) bool {
+		return c.Replica && w.linked(n, c.Node) && !w.suffers(c.Node, f.Kind)
+	})
+	if f.Kind != "" && allReplicasSuffer {
+		may = append(may, Finding{"service-down", ServiceName})
+	}
 	if w.suffers(n, LineDown, BlockUDP) {
 		may = append(may, Finding{Code: "dns-upstream"})
 	}

@@ -27,7 +27,7 @@ type Containers []Container
 func Of(list api.ServiceList) Containers {
 	all := Containers(slices.Clone(list.DockerContainers))
 	for _, s := range list.Items {
-		if _, known := all.Find(s.Node, s.Container); known {
+		if _, known := all.Find(s.Node, s.Container); known || s.Project == "" {
 			continue
 		}
 		all = append(all, Container{

@@ -55,6 +55,9 @@ func (z *Zone) Entries() []Entry {
 
 const answered = "answered"
 
+// IsAnswered reports whether DNS answers include the entry.
+func (e Entry) IsAnswered() bool { return e.State == answered }
+
 // StateHidden is the Entry.State of another machine's container whose name a container of this node has reserved.
 const StateHidden = "hidden by local container"
 
