@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -71,7 +72,8 @@ func TestClusteredGuide(t *testing.T) {
 
 	section := func(title string) []tutorialStep { return readSection(t, clusteredGuide, title) }
 	etcd, postgres, promotion := section("2. Start etcd"), section("3. Start PostgreSQL"), section("4. Promote")
-	if all := readGuide(t, clusteredGuide); len(section("1. Build"))+len(etcd)+len(postgres)+len(promotion) != len(all) {
+	unit := section("5. Start a container")
+	if all := readGuide(t, clusteredGuide); len(slices.Concat(section("1. Build"), etcd, postgres, promotion, unit)) != len(all) {
 		t.Fatalf("the test does not know all steps of the guide: %+v", all)
 	}
 
@@ -93,10 +95,53 @@ func TestClusteredGuide(t *testing.T) {
 	// A reader takes long enough for the row to reach the standby.
 	r.follow(tutorialStep{where: "on a", script: "sudo ctr task exec --exec-id read pg1 psql -h pg2 -Atc 'table notes'\n", output: "first\n"})
 
-	stopAndPromote, update := promotion[:2], promotion[2:]
-	r.follow(stopAndPromote...)
+	r.follow(promotion...)
 	for _, asks := range askers {
 		asks.becomes("db"+inDefault, standby)
 	}
-	r.follow(update...)
+
+	// The first start takes over the running member, and the second is as after a boot.
+	for range 2 {
+		stop := r.a.startUnit(unit[0].script)
+		r.follow(etcd[1:]...)
+		stop()
+		r.c.repeatUntilShown(tutorialStep{script: "stellar service ls\n", output: "- etcd a … not-running -\n"})
+	}
+}
+
+// startUnit runs the commands of a systemd unit in systemd's order. stop sends SIGTERM, and requires an exit code that
+// the unit accepts.
+func (u *terminal) startUnit(unit string) (stop func()) {
+	u.t.Helper()
+	values := func(key string) (list []string) {
+		for _, match := range regexp.MustCompile("(?m)^"+key+"=(.*)$").FindAllStringSubmatch(unit, -1) {
+			list = append(list, match[1])
+		}
+		return list
+	}
+	runAll := func(key string) {
+		for _, command := range values(key) {
+			if optional, mayFail := strings.CutPrefix(command, "-"); mayFail {
+				command = optional + " || true"
+			}
+			u.enter(tutorialStep{script: command + "\n"})
+		}
+	}
+	runAll("ExecStartPre")
+	main := u.command("/", "env", slices.Concat([]string{"PATH=" + u.path}, strings.Fields(values("ExecStart")[0]))...)
+	if err := main.Start(); err != nil {
+		u.t.Fatal(err)
+	}
+	u.t.Cleanup(func() { _ = main.Process.Kill() }) // It fails if stop was called.
+	runAll("ExecStartPost")
+	return func() {
+		u.t.Helper()
+		if err := main.Process.Signal(syscall.SIGTERM); err != nil {
+			u.t.Fatal(err)
+		}
+		err := main.Wait()
+		if err != nil && !slices.Contains(values("SuccessExitStatus"), fmt.Sprint(main.ProcessState.ExitCode())) {
+			u.t.Errorf("the unit fails when it is stopped: %v", err)
+		}
+	}
 }

@@ -27,7 +27,7 @@ ctr() { %q --address %q "$@"; }
 case "$1 $2" in
 "image pull") ctr image ls -q | grep -qxF "$3" ;;
 run\ *) shift; ctr run --cgroup %q/guide-$$ "$@" ;;
-*) ctr "$@" ;;
+*) exec %[1]q --address %[2]q "$@" ;;
 esac
 `
 
