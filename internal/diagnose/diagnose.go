@@ -34,8 +34,6 @@ type Node interface {
 	PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error)
 	// DockerRenumberings returns the old and new addresses of the managed Docker networks.
 	DockerRenumberings(ctx context.Context) ([]firewall.Renumbering, error)
-	// DockerNetworksWithoutDaemon returns the Docker networks that are in the cluster, if dockerd does not run.
-	DockerNetworksWithoutDaemon() []string
 	// ListDockerNetworks returns Docker's networks with their states and problems.
 	ListDockerNetworks(ctx context.Context) ([]api.DockerNetwork, error)
 	// UnroutedApps returns the containers of all nodes that have Traefik's labels, but have forgotten the proxy's network.

@@ -25,7 +25,7 @@ import (
 func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.Endpoint) check.Docker {
 	cfg, networks := b.cfg.Containerd, p.Networks.Subnets()
 	facts := check.Docker{Ignored: slices.Contains(cfg.IgnoreNamespaces, dockerstate.Namespace), Blocked: b.blockedDockerPorts(ctx, p)}
-	facts.Renumberings, facts.WithoutDaemon = b.dockerRenumberings(ctx), b.node.DockerNetworksWithoutDaemon()
+	facts.Renumberings = b.dockerRenumberings(ctx)
 	var relayed []agent.Endpoint
 	for _, e := range endpoints {
 		for _, r := range publish.Ranges(e.DockerPorts) {

@@ -80,6 +80,7 @@ type Directory struct {
 	dockerd      *dockerstate.API
 	dockerEvents *dockerstate.Follower
 	daemon       atomic.Pointer[dockerstate.Daemon] // the latest dockerd that has answered; nil before the first
+	usedDocker   atomic.Bool                        // see UsedDocker
 
 	mu        sync.Mutex             // guards followers
 	followers map[chan struct{}]bool // the channel that wakes each call of Follow

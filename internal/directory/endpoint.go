@@ -103,12 +103,13 @@ func (d *Directory) Leases(node netip.Addr) []Lease {
 		index[l.Owner] = i
 		leases[i] = Lease{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached}
 	}
-	paused := d.cfg.Agent.Paused()
+	paused, hasDockerEndpoint := d.cfg.Agent.Paused(), false
 	d.EndpointsWith(func(e *Endpoint) bool {
 		i, hasLease := index[e.Owner]
 		if !hasLease {
 			return false
 		}
+		hasDockerEndpoint = hasDockerEndpoint || dockerstate.PlainNamespace(e.Key.Namespace) == dockerstate.Namespace
 		l := &leases[i]
 		l.Unusable = e.Down || e.State == agent.StateRejected || e.State == agent.StateRetrying
 		l.Multihomed = e.Multihomed
@@ -118,8 +119,15 @@ func (d *Directory) Leases(node netip.Addr) []Lease {
 		}
 		return false
 	})
+	if hasDockerEndpoint && !d.usedDocker.Load() && d.dockerd.DaemonPID() != "" {
+		d.usedDocker.Store(true)
+	}
 	return leases
 }
+
+// UsedDocker reports whether Leases has ever seen a container of Docker while dockerd ran. A stopped dockerd leaves no
+// other trace of the containers that have joined by their labels.
+func (d *Directory) UsedDocker() bool { return d.usedDocker.Load() }
 
 // setLabels fills the fields that come from the labels of the endpoint's container.
 func (l *Lease) setLabels(e *Endpoint, node netip.Addr) {

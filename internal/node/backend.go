@@ -114,7 +114,7 @@ func (n *Node) newBackends() backends {
 		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},
 		healthBackend: &health.Backend{
 			Node: n.id.Name, Parts: ready, Phase: n.currentPhase, Config: n.opts.Config, Early: n.reportEarly, Router: n.router.Load,
-			Mode: n.checkMode, HostNames: n.checkHostNames, Docker: n.checkDockerHealth, DNS: n.checkNames, Discovery: n.checkDiscovery,
+			Mode: n.checkMode, HostNames: n.checkHostNames, Docker: n.checkDocker, DNS: n.checkNames, Discovery: n.checkDiscovery,
 			RecentJoin: n.checkRecentJoin,
 		},
 		debugBackend: &bugreport.Backend{

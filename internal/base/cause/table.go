@@ -110,7 +110,7 @@ var Kinds = []Kind{
 	{Code: NoCluster},
 	{Code: NoLeader, Scope: SeveralNodes, Traits: Transient},
 	{Code: ContainerdDown, Traits: Transient},
-	{Code: DockerDown},
+	{Code: DockerDown, Report: AsError},
 	{Code: NoRuntime},
 	{Code: AgentDown, Scope: SeveralNodes, Traits: Transient},
 

@@ -29,8 +29,6 @@ type Docker struct {
 	Bridges []firewall.DockerBridge
 	// Major is dockerd's major version, or 0 if it is not known.
 	Major int
-	// WithoutDaemon names the Docker networks that are in the cluster, if dockerd does not run.
-	WithoutDaemon []string
 }
 
 // BlockedPort is a host port that Docker could not publish because Stellar listens on it.
@@ -54,10 +52,6 @@ type DockerContainer struct {
 
 func (j *judgement) docker() {
 	d := j.f.Docker
-	if len(d.WithoutDaemon) > 0 {
-		j.error(cause.DockerDown, j.f.Node, "dockerd does not run, although these Docker networks are in the cluster: "+strings.Join(d.WithoutDaemon, ", "),
-			hint.Start("docker").String())
-	}
 	j.dockerRules()
 	for _, p := range d.Published {
 		j.exposed(p)

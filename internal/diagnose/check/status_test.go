@@ -28,6 +28,7 @@ func TestStatusChecksBecomeFindings(t *testing.T) {
 		{cause.Unencrypted, api.Warn, api.SeverityError, cause.Unencrypted, node},
 		{cause.NetworkFull, api.Warn, api.SeverityWarning, cause.NetworkFull, node},
 		{cause.FastPath, api.Warn, api.SeverityWarning, cause.FastPath, node},
+		{cause.DockerDown, api.Warn, api.SeverityError, cause.DockerDown, node},
 		{cause.DockerHealth, api.Warn, api.SeverityWarning, cause.DockerHealth, node},
 		{cause.FastPath, api.OK, "", "", ""},
 		{cause.Discovery, api.OK, "", "", ""},

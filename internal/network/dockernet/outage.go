@@ -7,6 +7,9 @@ import (
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
+// DaemonRuns reports whether dockerd's process exists. It does not connect to Docker's socket.
+func (k *Keeper) DaemonRuns() bool { return k.daemon.processExists() }
+
 // NetworksWithoutDaemon returns the sorted names of the Docker networks that are in the cluster, if dockerd does not run.
 // Otherwise it returns nil. It does not connect to Docker's socket, because systemd would then start dockerd.
 func (k *Keeper) NetworksWithoutDaemon() []string {
