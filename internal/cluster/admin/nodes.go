@@ -65,9 +65,6 @@ func DescribeNodes(s *ipam.State, self, leader ipam.NodeID, p membership.Presenc
 		if status := p.Status(m); status != api.NodeReady && !m.Removed {
 			d.Status = status
 		}
-		if d.Status == api.NodeUnknown && d.Self {
-			d.Status = api.NodeLost // no server answers it
-		}
 		describeMonitor(&d, p.Peers)
 		out = append(out, d)
 	}

@@ -69,15 +69,17 @@ func (p Presence) Status(m ipam.Node) string {
 		return api.NodeLost
 	case state != "", p.Following.Heard[m.ID]:
 		return api.NodeReady
+	case p.Following.silent[m.ID]:
+		return api.NodeLost
 	case p.notCaughtUp && peer.State == monitor.Alive: // Without a leader, followers keep changing their server.
 		return api.NodeReady
 	case streamed && p.Following.complete, peer.Down():
 		return api.NodeLost
-	case peer.State == monitor.Alive:
+	case peer.State == monitor.Alive, m.ID == p.self:
 		return api.NodeReady
 	case peer.RelayDown, peer.Unanswered >= unansweredProbes, streamed && p.Following.unanswered:
 		return api.NodeUnknown
-	case p.notCaughtUp && m.ID != p.self:
+	case p.notCaughtUp:
 		return api.NodeUnknown
 	}
 	return api.NodeReady
@@ -121,6 +123,8 @@ func (n *Member) Followers(context.Context) ([]raftstore.FollowerStat, error) {
 type Following struct {
 	raft  map[ipam.NodeID]bool // the Raft members; empty if unknown
 	Heard map[ipam.NodeID]bool // the followers that are connected to a server
+	// silent holds the Raft members whose agents have not answered the query.
+	silent map[ipam.NodeID]bool
 	// complete is true if at least one server returned its list of followers. Replies from dead servers are not needed,
 	// because their followers switch to another server.
 	//
@@ -151,14 +155,14 @@ func (f Following) shouldFollow(m ipam.Node) bool {
 // the state from a server.
 //
 // AskFollowers queries every Raft member and waits at most leaderTimeout. It skips the queries if the cluster has
-// neither followers nor routers.
+// a leader, who knows the Raft members' states, and neither followers nor routers.
 func (n *Member) AskFollowers(ctx context.Context) Following {
-	f := Following{raft: map[ipam.NodeID]bool{}, Heard: map[ipam.NodeID]bool{}}
+	f := Following{raft: map[ipam.NodeID]bool{}, Heard: map[ipam.NodeID]bool{}, silent: map[ipam.NodeID]bool{}}
 	members := n.Store.Peers()
 	for _, m := range members {
 		f.raft[m.ID] = true
 	}
-	expected := false
+	expected := n.Store.QuickStats().Leader == ""
 	n.Store.View(func(s *ipam.State) {
 		for m := range s.Nodes() {
 			expected = expected || f.shouldFollow(m)
@@ -189,7 +193,7 @@ func (n *Member) AskFollowers(ctx context.Context) Following {
 			list, err := n.Client(m.ID, m.Address).Followers(ctx)
 			mu.Lock()
 			defer mu.Unlock()
-			f.complete = f.complete || err == nil
+			f.complete, f.silent[m.ID] = f.complete || err == nil, !answered(err)
 			for _, s := range list {
 				f.Heard[s.Node] = true
 			}

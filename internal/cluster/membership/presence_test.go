@@ -14,6 +14,7 @@ func TestPresence(t *testing.T) {
 	const id, none = "m", "not in Raft"
 	alive, dead := monitor.Peer{State: monitor.Alive}, monitor.Peer{State: monitor.Dead}
 	told, heard, untold := Following{complete: true}, Following{complete: true, Heard: map[ipam.NodeID]bool{id: true}}, Following{unanswered: true}
+	silent := Following{unanswered: true, silent: map[ipam.NodeID]bool{id: true}}
 	for name, tt := range map[string]struct {
 		role      ipam.Role
 		raft      string
@@ -28,6 +29,8 @@ func TestPresence(t *testing.T) {
 		"a follower whose tunnel is blocked":     {ipam.RoleNode, none, heard, dead, api.NodeReady},
 		"no leader, a dead server":               {ipam.RoleServer, "", told, dead, api.NodeLost},
 		"no leader, a live server":               {ipam.RoleServer, "", told, alive, api.NodeReady},
+		"no leader, a stopped agent":             {ipam.RoleServer, "", silent, alive, api.NodeLost},
+		"a voter that the leader hears":          {ipam.RoleServer, api.RaftFollower, silent, alive, api.NodeReady},
 		"no leader, a server that never answers": {ipam.RoleServer, "", told, monitor.Peer{Unanswered: 3}, api.NodeUnknown},
 		"no server, a neighbour":                 {ipam.RoleNode, none, untold, alive, api.NodeReady},
 		"no server, a dead neighbour":            {ipam.RoleNode, none, untold, dead, api.NodeLost},
@@ -42,6 +45,10 @@ func TestPresence(t *testing.T) {
 		if got := p.Status(ipam.Node{ID: id, Role: tt.role}); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
+	}
+	untold.raft = map[ipam.NodeID]bool{"other": true}
+	if got := (Presence{Following: untold, self: id}).Status(ipam.Node{ID: id}); got != api.NodeReady {
+		t.Errorf("a follower that no server answers describes itself as %s", got)
 	}
 }
 
