@@ -89,8 +89,8 @@ func (in inspection) run(ctx context.Context, listens, hasContainer bool) (found
 		{hasContainer, cause.Error, in.socket},
 		{hasContainer && in.query.Probe, cause.Error, in.externalService},
 		{listens && in.query.Probe, cause.Error, in.probeTarget},
-		{listens && in.query.Probe, cause.Warning, in.listenerFirewall},
-		{!listens && in.query.Probe, cause.Warning, in.targetFirewall},
+		{listens && in.query.Probe, cause.Error, in.listenerFirewall},
+		{!listens && in.query.Probe, cause.Error, in.targetFirewall},
 		{listens, cause.Warning, in.portConflict},
 		{!listens && in.query.Probe, cause.Warning, in.probeFromOutside},
 	} {

@@ -92,6 +92,10 @@ func merge(listener, target api.PortForward) api.PortForward {
 	listener.Container, listener.Address = target.Container, target.Address
 	listener.HidesClients = listener.HidesClients || target.HidesClients
 	explains := target.Problem != nil && (target.Problem.Severity == api.SeverityError || target.Problem.Code == cause.PortDropped)
+	// The probe from outside explains none of the listener's problems. If it alone fails, a firewall closes the port.
+	if listener.Problem == nil && target.Problem != nil && target.Problem.Code == cause.PortSilent {
+		target.Problem.Severity = api.SeverityError
+	}
 	if listener.Problem == nil || explains {
 		listener.Problem = target.Problem
 	}
