@@ -11,10 +11,11 @@ import (
 
 // TestConnectKeepsUsersRules connects a network whose host and container have firewall rules. It then follows the hints
 // of `stellar trace` through the paths that stay closed. TestReachabilityMatrix covers all other paths.
+// At the end, the test of the web page uses the same two machines.
 func TestConnectKeepsUsersRules(t *testing.T) {
 	t.Parallel()
 	const dockerSubnet, dockerGateway = "172.30.0.0/24", "172.30.0.1"
-	h := newMachinePair(t, nodeOptions{docker: newDocker, images: []testx.Image{testx.MustProbe(t)}})
+	h := newMachinePair(t, nodeOptions{config: webConfig, docker: newDocker, images: []testx.Image{testx.MustProbe(t)}})
 	server, home, client := h.server, h.home, h.in.newVisitor(77)
 	respond := func(b *node, name, network string) {
 		b.docker("run", "-d", "--name", name, "--network", network, testx.ProbeName, "/bin/probe", "respond", name, "80", "81")
@@ -71,6 +72,8 @@ func TestConnectKeepsUsersRules(t *testing.T) {
 	server.prints("guest", "wget -qO- http://"+metrics+":9642/metrics | grep -m1 -o '^stellar_'", "stellar_")
 	server.awaitTrace("guest", homeName+":9642", "")
 	isClosed("plain", metrics, "9642")
+
+	h.pageShowsFaults()
 }
 
 // runPrinted runs the stellar command that a fix names, and agrees to its question.

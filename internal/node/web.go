@@ -5,6 +5,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/observe/web"
 	"stellar.io/stellar/ipam"
@@ -15,9 +16,17 @@ func (n *Node) Topology(context.Context) (t web.Topology, err error) {
 	p, err := n.ready()
 	if err == nil {
 		p.Store.View(func(s *ipam.State) { t = web.TopologyOf(s) })
-		t.Monitored = p.Monitored()
 	}
 	return t, err
+}
+
+// Condition implements web.Source.
+func (n *Node) Condition(ctx context.Context) (web.Condition, error) {
+	a, err := n.Survey(ctx)
+	if err != nil {
+		return web.Condition{}, err
+	}
+	return web.Condition{Services: a.Services, External: a.External, Forwards: a.Forwards, Report: check.Survey(a)}, nil
 }
 
 // Names implements web.Source.

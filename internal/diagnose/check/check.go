@@ -65,9 +65,14 @@ func Judge(f Facts) []api.CheckFinding {
 	j.probes()
 	j.exits()
 	j.unsent()
-	found := explain(f.Node, j.found)
+	return j.result()
+}
+
+// result returns the findings without the consequences of others, sorted, and merged by their causes.
+func (j *judgement) result() []api.CheckFinding {
+	found := explain(j.f.Node, j.found)
 	for i := range found {
-		found[i].Node = f.Node
+		found[i].Node = j.f.Node
 	}
 	slices.SortStableFunc(found, func(a, b api.CheckFinding) int {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(cause.Place(a.Code), cause.Place(b.Code)), cmp.Compare(a.Subject, b.Subject))

@@ -41,8 +41,8 @@ func (j *judgement) explainsStatus(c api.Check) bool {
 }
 
 // statusCheck reports a failed status check as its row in cause.Kinds says. The cases that name a check are the
-// exceptions to that rule.
-func (j *judgement) statusCheck(c api.Check) {
+// exceptions to that rule. The result is false if the check is no finding.
+func (j *judgement) statusCheck(c api.Check) (isFinding bool) {
 	problem, fix := c.Parts()
 	fix = cmp.Or(fix, hint.AgentLog().String())
 	switch report := cause.KindOf(c.Name).Report; {
@@ -58,7 +58,10 @@ func (j *judgement) statusCheck(c api.Check) {
 		j.error(c.Name, j.f.Node, problem, fix)
 	case report == cause.IfError && c.State == api.Err:
 		j.error(c.Name, c.Name, problem, fix)
+	default:
+		return false
 	}
+	return true
 }
 
 // DiscoveryAdvice returns the notes of the node's discovery sockets.

@@ -174,6 +174,7 @@ type portPage struct {
 func TestForwardedPorts(t *testing.T) {
 	t.Parallel()
 	f := cluster(2, 0)
+	f.public = api.PublicView{}
 	f.forwards = []api.PortForward{
 		{Node: "alpha", PublishedPort: api.PublishedPort{Protocol: "tcp", HostPort: 2222}, Target: "git", TargetNode: "beta"},
 		{Node: "alpha", PublishedPort: api.PublishedPort{Protocol: "udp", HostPort: 27015}, Target: "game", Problem: &api.CheckFinding{Code: "port-forward"}},
@@ -191,6 +192,7 @@ func TestPortClients(t *testing.T) {
 		return api.PublishedPort{Protocol: "tcp", HostPort: number, Reach: reach}
 	}
 	f := cluster(2, 0)
+	f.public = api.PublicView{}
 	f.forwards = []api.PortForward{
 		{Node: "alpha", PublishedPort: port(443, "anyone")},
 		{Node: "alpha", PublishedPort: port(2222, "anyone"), AllowFrom: "203.0.113.7/32"},
@@ -209,6 +211,7 @@ func TestPortsOfOtherNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := cluster(4, 0)
+		f.public = api.PublicView{}
 		endpoint := func(node int, state string, port int) {
 			e := api.Endpoint{Container: fmt.Sprint("c", port), Node: f.nodes[node].Name, Address: netip.AddrFrom4([4]byte{172, 16, 0, byte(port)}), State: state}
 			if state == api.StateAttached {

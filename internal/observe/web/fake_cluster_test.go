@@ -32,8 +32,10 @@ func (f *fake) Names(context.Context) ([]zone.Entry, error) {
 	return answerOf(f, "Names", func() []zone.Entry { return slices.Clone(f.names) })
 }
 
-func (f *fake) PortForwards(context.Context, api.PortForwardQuery) ([]api.PortForward, error) {
-	return answerOf(f, "PortForwards", func() []api.PortForward { return f.forwards })
+func (f *fake) Condition(context.Context) (web.Condition, error) {
+	return answerOf(f, "Condition", func() web.Condition {
+		return web.Condition{Services: f.services, External: f.external, Forwards: f.forwards, Report: f.report}
+	})
 }
 
 // PeerEndpoints blocks for a node in f.hanging.

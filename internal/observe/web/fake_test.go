@@ -30,7 +30,8 @@ type fake struct {
 	names     []zone.Entry
 	forwards  []api.PortForward
 	services  api.ServiceList
-	replicas  []api.ServiceInstance
+	external  []api.CheckFinding
+	report    api.CheckReport
 	public    api.PublicView
 	replies   map[string][]api.Endpoint // of PeerEndpoints, by node id
 	hanging   map[string]bool           // by node id

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/cluster/monitor"
 )
 
 // serveJSON answers with what get returns. askTimeout bounds how long a page keeps the node busy.
@@ -29,20 +28,18 @@ type summary struct {
 	Version   string         `json:"version"`
 	State     api.CheckState `json:"state"` // the worst check's
 	Checks    []api.Check    `json:"checks"`
-	Nodes     map[string]int `json:"nodes"` // status → number
-	Dead      map[string]int `json:"dead"`  // those of Nodes whose machine is dead
 	Subnets   int            `json:"subnets"`
 	Used      int            `json:"used"` // addresses
 	Free      int            `json:"free"`
 	Cooling   int            `json:"cooling"`
 	Endpoints map[string]int `json:"endpoints"` // state → number
-	Machines  findingList    `json:"machines"`  // why machines do not answer
+	Machines  map[string]int `json:"machines"`  // condition → number
 	// Problem is why the numbers are missing, e.g. that there is no cluster yet.
 	Problem *problem `json:"problem"`
 }
 
 func (s *Server) summary(ctx context.Context, _ url.Values) (summary, error) {
-	out := summary{Checks: []api.Check{}, Nodes: map[string]int{}, Dead: map[string]int{}, Endpoints: map[string]int{}, Machines: listFindings(nil)}
+	out := summary{Checks: []api.Check{}, Machines: map[string]int{}, Endpoints: map[string]int{}}
 	report, err := s.views.status.get(ctx)
 	if err != nil {
 		return out, err
@@ -59,9 +56,6 @@ func (s *Server) summary(ctx context.Context, _ url.Values) (summary, error) {
 		return out, nil
 	}
 	for _, row := range rows {
-		if row.Name != "" && row.Network == "" {
-			out.Nodes[row.Status]++
-		}
 		if row.State == api.SubnetHeld {
 			out.Subnets++
 			out.Used, out.Free, out.Cooling = out.Used+row.Used, out.Free+row.Free, out.Cooling+row.Cooling
@@ -72,12 +66,7 @@ func (s *Server) summary(ctx context.Context, _ url.Values) (summary, error) {
 		out.Problem = problemOf(err)
 		return out, nil
 	}
-	out.Machines = listFindings(machines.findings())
-	for _, m := range machines.all {
-		if m.Machine == string(monitor.Dead) {
-			out.Dead[m.Status]++
-		}
-	}
+	out.Machines = machines.conditions()
 	endpoints, err := s.views.endpoints.get(ctx)
 	if err != nil {
 		out.Problem = problemOf(err)
@@ -110,16 +99,15 @@ func serveTable[T any](view *cached[[]T], l listing[T]) http.HandlerFunc {
 // endpointRow is an endpoint with the name under which the page lists it.
 type endpointRow struct {
 	api.Endpoint
-	Key   string `json:"key"` // see keysOf
+	Key   string `json:"key"` // see setKeys
 	Label string `json:"label"`
 	Down  bool   `json:"down"`  // its machine is
 	Local bool   `json:"local"` // it belongs to this node
 }
 
 type endpointPage struct {
-	page[api.Endpoint]
+	page[endpointRow]
 	coverage
-	Items []endpointRow `json:"items"`
 }
 
 func (s *Server) endpoints(ctx context.Context, query url.Values) (endpointPage, error) {
@@ -127,36 +115,34 @@ func (s *Server) endpoints(ctx context.Context, query url.Values) (endpointPage,
 	if err != nil {
 		return endpointPage{}, err
 	}
-	p, err := endpointListing.of(v.rows, query)
-	out := endpointPage{page: p, coverage: v.coverage, Items: make([]endpointRow, len(p.Items))}
-	keys := keysOf(p.Items, v.rows)
-	for i, e := range p.Items {
-		out.Items[i] = endpointRow{Endpoint: e, Key: keys[i], Label: containerName(e), Down: v.down[e.Node], Local: e.Node == v.self}
+	rows := make([]endpointRow, len(v.rows))
+	for i, e := range v.rows {
+		rows[i] = endpointRow{Endpoint: e, Label: containerName(e), Down: v.down[e.Node], Local: e.Node == v.self}
 	}
-	return out, err
+	p, err := endpointListing.of(rows, query)
+	setKeys(p.Items, v.rows)
+	return endpointPage{p, v.coverage}, err
 }
 
-// keysOf returns the key by which the page keeps each listed endpoint's details open. An endpoint has no interface while
+// setKeys sets the key by which the page keeps each listed endpoint's details open. An endpoint has no interface while
 // its container is stopped, so a key names the network and the interface only if the container has several endpoints.
-func keysOf(listed, all []api.Endpoint) []string {
+func setKeys(listed []endpointRow, all []api.Endpoint) {
 	containerOf := func(e api.Endpoint) [3]string { return [3]string{e.Node, e.Namespace, e.Container} }
 	endpoints := make(map[[3]string]int, len(listed))
 	for _, e := range listed {
-		endpoints[containerOf(e)] = 0
+		endpoints[containerOf(e.Endpoint)] = 0
 	}
 	for _, e := range all {
 		if _, isListed := endpoints[containerOf(e)]; isListed {
 			endpoints[containerOf(e)]++
 		}
 	}
-	keys := make([]string, len(listed))
 	for i, e := range listed {
-		keys[i] = e.Node + "/" + e.Namespace + "/" + e.Container
-		if endpoints[containerOf(e)] > 1 {
-			keys[i] += "/" + e.Network + "/" + e.Ifname
+		listed[i].Key = e.Node + "/" + e.Namespace + "/" + e.Container
+		if endpoints[containerOf(e.Endpoint)] > 1 {
+			listed[i].Key += "/" + e.Network + "/" + e.Ifname
 		}
 	}
-	return keys
 }
 
 // endpoint is all about one endpoint of this node.

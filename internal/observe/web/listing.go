@@ -47,7 +47,7 @@ func parseQuery(v url.Values) (query, error) {
 
 // listing says how rows of T are searched and sorted.
 type listing[T any] struct {
-	text func(T) []string // what a search looks into
+	text func(T) []string // what a search looks into: at least the words that the page shows in the row
 	// state, node and network are what the filters compare; nil: the rows have none.
 	state, node, network func(T) string
 	omit                 func(T) bool                // rows of the view that the table lacks; nil: none

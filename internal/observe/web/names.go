@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -124,9 +125,13 @@ var kindOrder = map[string]int{"service": 0, "record": 1, "container": 2, "node"
 
 var nameListing = listing[nameRow]{
 	text: func(r nameRow) []string {
-		text := []string{r.Name, r.Kind}
+		noun := "container"
+		if r.Kind == "service" {
+			noun = "replica"
+		}
+		text := []string{r.Name, r.Kind, tagText(r.Replicas > 0, fmt.Sprintf("%d of %d %ss", r.Answered, r.Replicas, noun)), tagText(r.Shared, "shared")}
 		for _, e := range r.all {
-			text = append(text, e.Value, e.Node, e.Container, e.State)
+			text = append(text, e.Value, tagText(e.Type == "CNAME", e.Type), tagText(e.Node != "", "on "+e.Node), e.Container, e.State)
 		}
 		return text
 	},

@@ -78,12 +78,12 @@ func (s *Server) grants(ctx context.Context, query url.Values) (page[api.Network
 
 var networkListing = listing[networkRow]{
 	text: func(r networkRow) []string {
-		text := []string{r.Name, r.Project, string(r.AllowFrom), tagText(r.Internal, "internal")}
+		text := []string{r.Name, r.Project, string(r.AllowFrom), tagText(r.Internal, "internal"), tagText(r.Endpoints == 0, "none")}
 		for _, p := range slices.Concat(r.Subnets, r.IPv6Subnets) {
 			text = append(text, p.String())
 		}
 		for _, c := range r.all {
-			text = append(text, c.Name)
+			text = append(text, c.Name, "on "+c.Node, c.State, tagText(c.Down, "machine down"))
 		}
 		return text
 	},

@@ -1,32 +1,35 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"slices"
 	"sync"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/service/publicports"
 )
 
 // maxPublicListed is the maximum number of public ports on the first screen.
 const maxPublicListed = 50
 
-// overview is the part of the first screen for which all nodes are asked. Each part fails on its own, and then has only
-// its Problem.
-type overview struct {
-	Services serviceCounts `json:"services"`
-	Public   publicPart    `json:"public"`
-	Forwards forwardCounts `json:"forwards"`
-}
+// maxProblemsListed is the maximum number of problems in one list.
+const maxProblemsListed = 10
 
-type serviceCounts struct {
-	Total    int         `json:"total"`   // Replicas count once.
-	Failing  int         `json:"failing"` // the services with a problem, and the external services that do not answer
-	Silent   int         `json:"silent"`  // the nodes that have not reported their services
-	Findings findingList `json:"findings"`
-	Problem  *problem    `json:"problem"`
+// overview is the part of the first screen for which all nodes are asked.
+type overview struct {
+	// State is OK only if nothing is down or unknown, and ERR if a finding is an error.
+	State    api.CheckState `json:"state"`
+	Findings findingList    `json:"findings"`
+	// Unknown has up to maxProblemsListed of the reasons why a fault may have gone unnoticed.
+	Unknown      []string      `json:"unknown"`
+	UnknownCount int           `json:"unknownCount"`
+	Services     serviceCounts `json:"services"`
+	// Problem is why the fields above are empty. Public fails on its own.
+	Problem *problem   `json:"problem"`
+	Public  publicPart `json:"public"`
 }
 
 // findingList holds the first maxProblemsListed findings, and the number of all.
@@ -36,7 +39,17 @@ type findingList struct {
 }
 
 func listFindings(all []api.CheckFinding) findingList {
-	return findingList{Items: firstOf(all, maxProblemsListed), Count: len(all)}
+	list := findingList{Items: firstOf(all, maxProblemsListed), Count: len(all)}
+	for i, f := range list.Items {
+		list.Items[i] = withCaveat(f)
+	}
+	return list
+}
+
+// withCaveat returns the finding with its caveat as part of the fix.
+func withCaveat(f api.CheckFinding) api.CheckFinding {
+	f.Mend = cause.Fix{Text: f.Mend, Caveat: cause.Caveat(f.Caveat)}.String()
+	return f
 }
 
 // publicPort is a public port with the problem that `stellar port ls` shows for it.
@@ -57,24 +70,47 @@ type publicPart struct {
 	Problem       *problem `json:"problem"`
 }
 
-type forwardCounts struct {
-	Findings findingList `json:"findings"`
-	Problem  *problem    `json:"problem"`
+func (s *Server) overview(ctx context.Context, _ url.Values) (out overview, _ error) {
+	var machines machineView
+	var machinesErr error
+	var asking sync.WaitGroup
+	asking.Go(func() { out.Public = describePublic(s.views.public.get(ctx)) })
+	asking.Go(func() { machines, machinesErr = s.views.machines.get(ctx) })
+	c, err := s.views.condition.get(ctx)
+	asking.Wait()
+	out.Findings, out.Services, out.Problem = listFindings(c.Report.Items), countServices(c), problemOf(cmp.Or(err, machinesErr))
+	unknown := slices.Concat(c.Report.Notes, machines.unexplained(c.Report))
+	out.Unknown, out.UnknownCount = firstOf(unknown, maxProblemsListed), len(unknown)
+	markFailing(out.Public.Items, c.Forwards)
+	out.State = out.state()
+	return out, nil
 }
 
-func (s *Server) overview(ctx context.Context, _ url.Values) (out overview, _ error) {
-	var forwards []api.PortForward
-	var parts sync.WaitGroup
-	parts.Go(func() { out.Services = countServices(s.views.services.get(ctx)) })
-	parts.Go(func() { out.Public = describePublic(s.views.public.get(ctx)) })
-	parts.Go(func() {
-		var err error
-		forwards, err = s.views.overviewForwards.get(ctx)
-		out.Forwards = forwardCounts{Findings: listFindings(portFindings(forwards)), Problem: problemOf(err)}
-	})
-	parts.Wait()
-	markFailing(out.Public.Items, forwards)
-	return out, nil
+// state relies on the order of the findings, which has the errors first.
+func (o overview) state() api.CheckState {
+	lacksAnswers := o.Problem != nil || o.UnknownCount > 0 || o.Services.Unknown > 0
+	lacksPublicPorts := o.Public.Problem != nil || o.Public.GapCount > 0
+	switch {
+	case o.Findings.Count > 0 && o.Findings.Items[0].Severity == api.SeverityError:
+		return api.Err
+	case o.Findings.Count > 0, lacksAnswers, lacksPublicPorts:
+		return api.Warn
+	}
+	return api.OK
+}
+
+// unexplained describes the machines that are down or unknown although the report is empty. The report does not cover
+// infrastructure routers, and it can be a moment older than the machines' states.
+func (v machineView) unexplained(r api.CheckReport) (notes []string) {
+	if len(r.Items) > 0 || len(r.Notes) > 0 {
+		return nil
+	}
+	for _, m := range v.all {
+		if m.down() || m.Status == api.NodeLost || m.Status == api.NodeUnknown {
+			notes = append(notes, "node "+m.Name+": it does not answer")
+		}
+	}
+	return notes
 }
 
 func markFailing(ports []publicPort, forwards []api.PortForward) {
@@ -84,28 +120,6 @@ func markFailing(ports []publicPort, forwards []api.PortForward) {
 			ports[i].Problem = forwards[j].Problem
 		}
 	}
-}
-
-func countServices(list api.ServiceList, err error) serviceCounts {
-	failing := map[[2]string]bool{} // by project and service
-	for _, instance := range list.Items {
-		key := [2]string{instance.Project, instance.Service}
-		failing[key] = failing[key] || instance.Problem != nil
-	}
-	counts := serviceCounts{
-		Total: len(failing) + len(list.External), Silent: len(list.Silent), Findings: listFindings(serviceFindings(list)), Problem: problemOf(err),
-	}
-	for _, fails := range failing {
-		if fails {
-			counts.Failing++
-		}
-	}
-	for _, s := range list.External {
-		if isFailing(s) {
-			counts.Failing++
-		}
-	}
-	return counts
 }
 
 func describePublic(view api.PublicView, err error) publicPart {

@@ -5,11 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/observe/web"
 )
 
 func (f *fake) PublicPorts(context.Context) (api.PublicView, error) {
@@ -39,11 +36,10 @@ func samplePublic() api.PublicView {
 }
 
 type overviewAnswer struct {
-	Services struct {
-		Total, Failing, Silent int
-		Problem                *struct{ Message string }
-	}
-	Forwards struct{ Findings struct{ Count int } }
+	State    api.CheckState
+	Services serviceCounts
+	Findings findingList
+	Problem  *struct{ Message string }
 	Public   struct {
 		Items    []api.PublicPort
 		Total    int
@@ -52,60 +48,74 @@ type overviewAnswer struct {
 	}
 }
 
+// TestOverviewCounts also compares the counts with those of the views.
 func TestOverviewCounts(t *testing.T) {
 	t.Parallel()
 	f := cluster(3, 10)
 	crashed := &api.CheckFinding{Message: "crashed"}
 	f.services = api.ServiceList{
-		Items: []api.ServiceInstance{
+		Items: append(sampleReplicas(), []api.ServiceInstance{
 			{Project: "shop", Service: "app", Problem: crashed}, {Project: "shop", Service: "app"}, {Project: "shop", Service: "db"}, {Project: "blog", Service: "app"},
-		},
-		External: []api.ExternalService{{State: api.ExternalAnswering}, {State: api.ExternalUnknown}, {State: api.ExternalSilent}},
+		}...),
+		External: []api.ExternalService{{Name: "etcd"}, {Name: "nas", Readiness: api.ReplicaUnknown}, {Name: "printer", Node: "beta"}},
 		Silent:   []api.SilentNode{{Node: "attic"}},
 	}
-	f.forwards = []api.PortForward{{}, {Problem: crashed}}
+	f.external = []api.CheckFinding{{Node: "beta", Subject: "printer"}}
 	f.public.Items = slices.Repeat(f.public.Items, 20)
+	h := handler(t, f)
 
-	got := get[overviewAnswer](t, handler(t, f), "/api/overview")
-	wantEqual(t, "services: total, failing, silent nodes", []int{got.Services.Total, got.Services.Failing, got.Services.Silent}, []int{6, 2, 1})
-	wantEqual(t, "failing forwarded ports", got.Forwards.Findings.Count, 1)
+	got := get[overviewAnswer](t, h, "/api/overview")
+	wantEqual(t, "services", got.Services, serviceCounts{Total: 7, Failing: 2, Unknown: 1, Silent: 1})
+	wantEqual(t, "services in their view", get[servicePage](t, h, "/api/services?q=db").Counts, got.Services)
 	wantEqual(t, "public ports: listed, total", []int{len(got.Public.Items), got.Public.Total}, []int{50, 100})
+	wantEqual(t, "public ports in their view", get[portPage](t, h, "/api/ports?q=public").Matched, got.Public.Total)
 	wantEqual(t, "nodes without a public address", got.Public.Unlisted, []string{"home"})
 }
 
-// firewalledPorts is a source whose forwarded ports fail only under a probe.
-type firewalledPorts struct {
-	*fake
-	probes int
-}
-
-func (s *firewalledPorts) PortForwards(_ context.Context, q api.PortForwardQuery) ([]api.PortForward, error) {
-	ports := slices.Clone(s.forwards)
-	if q.Probe {
-		s.probes++
-		ports[0].Problem = &api.CheckFinding{Message: "a firewall drops it"}
-	}
-	return ports, nil
-}
-
-func TestOverviewProbesSparingly(t *testing.T) {
+func TestOverviewIsOKOnlyIfAllIsKnown(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		src := &firewalledPorts{fake: cluster(3, 0)}
-		src.forwards = []api.PortForward{{Target: "app"}}
-		h := web.New(src, token, nil).Handler(t.Context())
-		wantAfter := func(pause time.Duration, probes int) {
-			t.Helper()
-			time.Sleep(pause)
-			got := get[overviewAnswer](t, h, "/api/overview")
-			wantEqual(t, "failing ports and probes", []int{got.Forwards.Findings.Count, src.probes}, []int{1, probes})
-		}
-		wantAfter(0, 1)
-		wantAfter(30*time.Second, 1)
-		wantAfter(30*time.Second, 2)
-		src.forwards[0].TargetNode = "home"
-		wantAfter(5*time.Second, 3)
-	})
+	finding := func(severity string) []api.CheckFinding { return []api.CheckFinding{{Severity: severity}} }
+	failure := api.Errorf(api.CodeInternal, "no luck")
+	for name, tt := range map[string]struct {
+		change func(*fake)
+		want   api.CheckState
+	}{
+		"healthy":             {func(*fake) {}, api.OK},
+		"a drained node":      {func(f *fake) { f.nodes[1].Status = api.NodeDraining }, api.OK},
+		"an error":            {func(f *fake) { f.report.Items = finding(api.SeverityError) }, api.Err},
+		"a warning":           {func(f *fake) { f.report.Items = finding(api.SeverityWarning) }, api.Warn},
+		"a note":              {func(f *fake) { f.report.Notes = []string{"node beta: no answer"} }, api.Warn},
+		"an unknown replica":  {func(f *fake) { f.services.Items[0].Readiness = api.ReplicaUnknown }, api.Warn},
+		"a lost router":       {func(f *fake) { f.nodes[2].Role, f.nodes[2].Status = api.RoleRouter, api.NodeLost }, api.Warn},
+		"a dead machine":      {func(f *fake) { f.nodes[2].Machine = "dead" }, api.Warn},
+		"a gap in the ports":  {func(f *fake) { f.public.Gaps = finding(api.SeverityWarning) }, api.Warn},
+		"no list of ports":    {func(f *fake) { f.fail["PublicPorts"] = failure }, api.Warn},
+		"no list of machines": {func(f *fake) { f.fail["Nodes"] = failure }, api.Warn},
+		"no condition":        {func(f *fake) { f.fail["Condition"] = failure }, api.Warn},
+	} {
+		f := cluster(3, 0)
+		f.services = api.ServiceList{Items: sampleReplicas()}
+		tt.change(f)
+		wantEqual(t, name, get[overviewAnswer](t, handler(t, f), "/api/overview").State, tt.want)
+	}
+}
+
+// A public port has one row, whether an endpoint, a forwarded port or only Docker knows it.
+func TestPublicPortsAreInPorts(t *testing.T) {
+	t.Parallel()
+	port := func(number int) api.PublishedPort {
+		return api.PublishedPort{Protocol: "tcp", HostPort: number, ContainerPort: 80, Count: 1, Reach: "anyone"}
+	}
+	f := cluster(2, 1) // The only endpoint publishes port 8000.
+	f.forwards = []api.PortForward{{Node: "alpha", PublishedPort: port(443), Target: "blog"}, {Node: "beta", PublishedPort: port(443), Target: "nas"}}
+	f.public.Items = []api.PublicPort{
+		{Node: "alpha", Kind: api.PublicForwarded, PublishedPort: port(443), Target: "blog"},
+		{Node: "alpha", Kind: api.PublicPublished, PublishedPort: port(8000), Target: "web-00000"},
+		{Node: "alpha", Kind: api.PublicPublished, PublishedPort: port(9443), Target: "plain"},
+	}
+	f.public.Items[1].HostAddress = netip.IPv4Unspecified()
+	wantEqual(t, "rows", get[portPage](t, handler(t, f), "/api/ports").column("hostPort", "container", "public"),
+		[]string{"443 blog true", "443 nas false", "8000 web-00000 true", "9443 plain true"})
 }
 
 // A part that fails must not look like a count of zero, and must not hide the other parts.
@@ -115,7 +125,7 @@ func TestOverviewReportsFailedPart(t *testing.T) {
 	f.fail["PublicPorts"] = api.Errorf(api.CodeInternal, "no luck")
 
 	got := get[overviewAnswer](t, handler(t, f), "/api/overview")
-	if got.Public.Problem == nil || got.Services.Problem != nil || got.Services.Total == 0 {
+	if got.Public.Problem == nil || got.Problem != nil || got.Services.Total == 0 {
 		t.Errorf("got %+v, want a problem in the public part only", got)
 	}
 }

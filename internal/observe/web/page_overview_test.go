@@ -67,3 +67,25 @@ func TestPageOverview(t *testing.T) {
 		t.Errorf("the console says: %s", got)
 	}
 }
+
+// TestPageIsGreenOnlyIfAllIsKnown follows the first screen of a healthy node while the rest of the cluster changes.
+func TestPageIsGreenOnlyIfAllIsKnown(t *testing.T) {
+	t.Parallel()
+	f := cluster(3, 10)
+	f.status.Checks, f.services = f.status.Checks[:2], api.ServiceList{Items: sampleReplicas()}
+	base, _ := serve(t, f, "127.0.0.1:0")
+	p := open(t, chrome.Start(t, nil, base), base)
+	const green, problemsTile = `document.querySelector(".health summary .chip.ok")`, ".summary .figure:last-child"
+	p.Until(timeout, "a healthy cluster is green", green+" && "+has(problemsTile, "none found"))
+
+	f.set(func() { f.report.Notes = []string{"node beta: no answer"} })
+	p.Until(timeout, "an unknown node is not", "!"+green+" && "+has(problemsTile, "not everything is known")+" && "+has(".problems .warn", "node beta"))
+
+	f.set(func() {
+		f.report.Items = []api.CheckFinding{{Node: "beta", Code: "docker-down", Severity: api.SeverityError, Message: "dockerd does not run"}}
+	})
+	p.Until(timeout, "an error is red", "!"+green+" && "+has(problemsTile+" .err", "listed below")+" && "+has(".problems .err", "docker-down on beta"))
+	for _, found := range slices.Concat(wrong(p, contrastOfText), wrong(p, sticksOut), p.Problems()) {
+		t.Error(found)
+	}
+}

@@ -30,7 +30,7 @@ var viewNames = []string{"machines", "services", "networks", "names", "ports", "
 var drawn = map[string]string{
 	"machines":  `document.querySelector(".machine") && document.querySelector(".limits") && document.querySelector("tbody tr")`,
 	"networks":  `document.querySelector("[aria-label=networks] tbody tr") && document.querySelector("[aria-label=grants] tbody tr")`,
-	"services":  `document.querySelector("[aria-label=services] tbody tr")`,
+	"services":  `document.querySelector("[aria-label=replicas] tbody tr")`,
 	"names":     `document.querySelector(".entries")`,
 	"ports":     `document.querySelector("[aria-label='ports'] tbody tr")`,
 	"map":       `document.querySelectorAll(".tiles .tile").length > 0 && document.querySelectorAll("tbody tr").length > 0`,
@@ -259,6 +259,7 @@ func TestPageUntrusted(t *testing.T) {
 		Proxy: &api.Proxy{Program: evil, Discovery: evil, Routes: []api.ProxyRoute{{Host: evil, Router: evil, Middlewares: []string{evil}, Container: evil, Node: evil}}},
 	}
 	f.public.Gaps, f.public.Nodes = []api.CheckFinding{{Message: evil, Mend: evil}}, []api.PublicNode{{Name: evil}}
+	f.report = api.CheckReport{Items: []api.CheckFinding{{Node: evil, Code: evil, Message: evil, Mend: evil}}, Notes: []string{evil}}
 	f.happen("attach", evil, evil)
 	base, _ := serve(t, f, "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
@@ -287,7 +288,7 @@ func TestPageStates(t *testing.T) {
 	f := newFake()
 	f.status = api.StatusReport{Node: "alpha", Checks: []api.Check{{Name: api.CheckReady, State: api.Warn, Reason: "waiting for `stellar cluster init`"}}}
 	none := api.Errorf(api.CodeNotInitialized, "this node belongs to no cluster yet").WithHint("make one: stellar cluster init")
-	methods := []string{"Nodes", "Subnets", "ClusterEndpoints", "Routes", "RouteDrift", "RaftStats", "RaftPeers", "Events", "Networks", "Names", "Services"}
+	methods := []string{"Nodes", "Subnets", "ClusterEndpoints", "Routes", "RouteDrift", "RaftStats", "RaftPeers", "Events", "Networks", "Names", "Condition"}
 	for _, m := range methods {
 		f.fail[m] = none
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/observe/web"
 	"stellar.io/stellar/internal/testx/chrome"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -59,16 +60,16 @@ type slowPorts struct {
 	finish  chan struct{}
 }
 
-func (s *slowPorts) PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error) {
+func (s *slowPorts) Condition(ctx context.Context) (web.Condition, error) {
 	port := api.PortForward{Node: "beta", Target: "forgejo"}
-	if q.Probe && !s.probing.Swap(true) {
+	if !s.probing.Swap(true) {
 		select {
 		case <-s.finish:
 		case <-ctx.Done():
 			port.Problem = &api.CheckFinding{Message: "the agent of node beta does not answer"}
 		}
 	}
-	return []api.PortForward{port}, nil
+	return web.Condition{Forwards: []api.PortForward{port}}, nil
 }
 
 // TestPageLeftWhileLoading checks that a view which the reader leaves while it loads causes no fault later.

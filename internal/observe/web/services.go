@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/api"
 )
@@ -14,9 +15,17 @@ import (
 type servicePage struct {
 	page[serviceRow]
 	coverage
-	// Problems holds up to maxProblemsListed problems, and ProblemCount is the total. The query's filters affect neither.
-	Problems     []api.CheckFinding `json:"problems"`
-	ProblemCount int                `json:"problemCount"`
+	// The query's filters affect neither of these.
+	Counts   serviceCounts `json:"counts"`
+	Problems findingList   `json:"problems"`
+}
+
+// serviceCounts counts a service once, however many replicas it has.
+type serviceCounts struct {
+	Total   int `json:"total"`
+	Failing int `json:"failing"` // the services with a finding
+	Unknown int `json:"unknown"` // the other services that have a replica in an unknown state
+	Silent  int `json:"silent"`  // the nodes that have not reported their services
 }
 
 // serviceRow is a row of the services table. For an external service, External is set, the project is empty, and the
@@ -26,86 +35,61 @@ type serviceRow struct {
 	External *api.ExternalService `json:"external,omitempty"`
 }
 
-// isLabelled reports whether the row is a container with the label stellar.io/service.
-func (r serviceRow) isLabelled() bool { return r.Project == "" && r.External == nil }
-
-func isFailing(s api.ExternalService) bool {
-	return s.State != api.ExternalAnswering && s.State != api.ExternalUnknown
-}
-
-func serviceFindings(list api.ServiceList) (findings []api.CheckFinding) {
-	for _, instance := range list.Items {
-		if instance.Problem != nil {
-			findings = append(findings, *instance.Problem)
-		}
-	}
-	for _, s := range list.External {
-		if isFailing(s) {
-			findings = append(findings, api.CheckFinding{
-				Node: s.Node, Severity: api.SeverityError, Mend: "on node " + s.Node + ", this names the cause: stellar check",
-				Message: fmt.Sprintf("external service %s on %s: %s", s.Name, s.Node, cmp.Or(s.Reason, string(s.State))),
-			})
-		}
-	}
-	return findings
-}
-
-func serviceRows(list api.ServiceList) (rows []serviceRow) {
-	for _, instance := range list.Items {
+func serviceRows(c Condition) (rows []serviceRow) {
+	for _, instance := range c.Services.Items {
 		rows = append(rows, serviceRow{ServiceInstance: instance})
 	}
-	for _, s := range list.External {
-		rows = append(rows, serviceRow{External: &s, ServiceInstance: api.ServiceInstance{
-			Service: s.Name, Node: s.Node, State: api.ServiceState(s.State), Reason: s.Reason, Networks: []string{s.Network}, ForwardedPorts: s.ForwardedPorts,
-		}})
+	for _, s := range c.Services.External {
+		row := serviceRow{External: &s, ServiceInstance: api.ServiceInstance{
+			Service: s.Name, Node: s.Node, State: api.ServiceState(s.State), Readiness: s.Readiness, Reason: s.Reason,
+			Address: s.Address, Networks: []string{s.Network}, ForwardedPorts: s.ForwardedPorts,
+		}}
+		if i := slices.IndexFunc(c.External, func(f api.CheckFinding) bool { return f.Node == s.Node && f.Subject == s.Name }); i >= 0 {
+			row.Problem = &c.External[i]
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }
 
-// maxProblemsListed is the maximum number of problems in one list.
-const maxProblemsListed = 10
-
-// services returns the requested page of the services table. Only this handler and the overview ask the other nodes for
-// their services, so the queries stop when no browser shows either.
-func (s *Server) services(ctx context.Context, query url.Values) (servicePage, error) {
-	list, err := s.views.services.get(ctx)
-	if err != nil {
-		return servicePage{}, err
+func countServices(c Condition) serviceCounts {
+	failing, unknown := map[string]bool{}, map[string]bool{} // by the service's name
+	for _, row := range serviceRows(c) {
+		name := row.ServiceName()
+		if row.External != nil {
+			name = "external " + row.Service
+		}
+		failing[name] = failing[name] || row.Problem != nil
+		unknown[name] = unknown[name] || row.State == api.ServiceUnknown || row.Readiness == api.ReplicaUnknown
 	}
-	var out servicePage
-	out.SilentCount = len(list.Silent)
-	out.Silent = append([]api.SilentNode{}, list.Silent[:min(out.SilentCount, maxSilentListed)]...)
-	findings := serviceFindings(list)
-	out.Problems, out.ProblemCount = firstOf(findings, maxProblemsListed), len(findings)
-	rows := serviceRows(list)
-	if err := s.addPublishedPorts(ctx, rows); err != nil {
-		return servicePage{}, err
-	}
-	out.page, err = serviceListing.of(rows, query)
-	return out, err
-}
-
-// addPublishedPorts completes the rows of labelled containers, because only a container's own node knows its ports.
-func (s *Server) addPublishedPorts(ctx context.Context, rows []serviceRow) error {
-	if !slices.ContainsFunc(rows, serviceRow.isLabelled) {
-		return nil
-	}
-	endpoints, err := s.views.details.get(ctx)
-	if err != nil {
-		return err
-	}
-	type key struct{ node, namespace, container string }
-	ports := map[key][]api.PublishedPort{}
-	for _, e := range endpoints.rows {
-		k := key{e.Node, e.Namespace, e.Container}
-		ports[k] = append(ports[k], e.Ports...)
-	}
-	for i, row := range rows {
-		if row.isLabelled() {
-			rows[i].PublishedPorts = ports[key{row.Node, row.Namespace, row.Container}]
+	counts := serviceCounts{Total: len(failing), Silent: len(c.Services.Silent)}
+	for name, fails := range failing {
+		if fails {
+			counts.Failing++
+		} else if unknown[name] {
+			counts.Unknown++
 		}
 	}
-	return nil
+	return counts
+}
+
+// services returns the requested page of the services table.
+func (s *Server) services(ctx context.Context, query url.Values) (servicePage, error) {
+	c, err := s.views.condition.get(ctx)
+	if err != nil {
+		return servicePage{}, err
+	}
+	rows := serviceRows(c)
+	var problems []api.CheckFinding
+	for _, row := range rows {
+		if row.Problem != nil {
+			problems = append(problems, *row.Problem)
+		}
+	}
+	out := servicePage{Counts: countServices(c), Problems: listFindings(problems)}
+	out.Silent, out.SilentCount = firstOf(c.Services.Silent, maxSilentListed), len(c.Services.Silent)
+	out.page, err = serviceListing.of(rows, query)
+	return out, err
 }
 
 var serviceListing = listing[serviceRow]{
@@ -113,9 +97,10 @@ var serviceListing = listing[serviceRow]{
 	state: func(s serviceRow) string { return string(s.State) },
 	first: "service",
 	less: map[string]func(a, b serviceRow) int{
-		"service": withinProject(func(s serviceRow) string { return s.Service }),
-		"node":    withinProject(func(s serviceRow) string { return s.Node }),
-		"state":   withinProject(func(s serviceRow) string { return string(s.State) }),
+		"service":   withinProject(func(s serviceRow) string { return s.Service }),
+		"node":      withinProject(func(s serviceRow) string { return s.Node }),
+		"readiness": withinProject(func(s serviceRow) string { return string(s.Readiness) }),
+		"state":     withinProject(func(s serviceRow) string { return string(s.State) }),
 	},
 }
 
@@ -128,15 +113,18 @@ func withinProject(key func(serviceRow) string) func(a, b serviceRow) int {
 
 // serviceText returns the texts by which a search finds an instance.
 func serviceText(s serviceRow) []string {
-	text := slices.Concat([]string{s.Project, s.Service, s.Node, s.Name, string(s.State), string(s.Health), string(s.Copy)}, s.Networks)
+	text := slices.Concat(s.Networks, []string{
+		s.Project, s.Service, s.ServiceLabel, s.Node, s.Name, addrText(s.Address), string(s.Copy), tagText(s.PlainEngine, "not on Stellar"),
+		string(s.State), string(s.Health), string(s.Readiness), s.Reason, tagText(s.ExitCode != 0, fmt.Sprint("exit code ", s.ExitCode)),
+	})
 	for _, p := range s.PublishedPorts {
 		text = append(text, p.String())
 	}
 	for _, f := range s.ForwardedPorts {
-		text = append(text, f.Listen())
+		text = append(text, f.Listen()+" on "+f.Node)
 	}
 	if s.External != nil {
-		text = slices.Concat(text, []string{"external", s.External.Target}, s.External.Ports)
+		text = append(text, "external", s.External.Target, "in "+s.External.Network, strings.Join(s.External.Ports, ", "))
 	}
 	return text
 }

@@ -3,6 +3,7 @@ package web_test
 import (
 	"context"
 	"net/http"
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -12,17 +13,9 @@ import (
 	"stellar.io/stellar/internal/observe/web"
 )
 
-func (f *fake) Services(context.Context, string) (api.ServiceList, error) {
-	return answerOf(f, "Services", func() api.ServiceList {
-		list := f.services
-		list.Items = slices.Concat(list.Items, f.replicas)
-		return list
-	})
-}
-
 // serviceRequests returns how often the page's server has asked for services.
 func (f *fake) serviceRequests() (n int) {
-	f.set(func() { n = f.asked["Services"] })
+	f.set(func() { n = f.asked["Condition"] })
 	return n
 }
 
@@ -34,7 +27,7 @@ func sampleServices() api.ServiceList {
 	}
 	git := instance("code", "git", "home", api.ServiceRunning)
 	git.ForwardedPorts = []api.PortForward{{Node: "server", PublishedPort: api.PublishedPort{Protocol: "tcp", HostPort: 2222, ContainerPort: 22, Count: 1}}}
-	runner := api.ServiceInstance{Project: "code", Service: "runner", Node: "attic", State: api.ServiceUnknown, Reason: "node attic does not answer"}
+	runner := api.ServiceInstance{Project: "code", Service: "runner", Node: "attic", State: api.ServiceUnknown, Readiness: api.ReplicaUnknown, Reason: "node attic does not answer"}
 	app := instance("shop", "app", "home", api.ServiceCrashed)
 	app.ExitCode = 3
 	app.Problem = &api.CheckFinding{Severity: api.SeverityError, Message: "service app of project shop has crashed on node home", Mend: "on node home: docker logs shop-app-1"}
@@ -54,11 +47,18 @@ func sampleServices() api.ServiceList {
 	}
 }
 
+type serviceCounts struct{ Total, Failing, Unknown, Silent int }
+
+type findingList struct {
+	Items []api.CheckFinding
+	Count int
+}
+
 type servicePage struct {
 	rows
-	Silent       []api.SilentNode
-	Problems     []api.CheckFinding
-	ProblemCount int
+	Silent   []api.SilentNode
+	Counts   serviceCounts
+	Problems findingList
 }
 
 func TestServices(t *testing.T) {
@@ -72,7 +72,7 @@ func TestServices(t *testing.T) {
 	} {
 		got := get[servicePage](t, h, "/api/services?"+query)
 		wantEqual(t, query, got.column("project", "service"), want)
-		wantEqual(t, query+": problems and silent nodes", []int{len(got.Problems), len(got.Silent)}, []int{2, 1})
+		wantEqual(t, query+": problems and silent nodes", []int{len(got.Problems.Items), len(got.Silent)}, []int{2, 1})
 	}
 }
 
@@ -81,19 +81,19 @@ func TestManyServiceProblems(t *testing.T) {
 	f := cluster(3, 0)
 	f.services.Items = slices.Repeat(f.services.Items, 20)
 	got := get[servicePage](t, handler(t, f), "/api/services")
-	wantEqual(t, "listed and counted problems", []int{len(got.Problems), got.ProblemCount}, []int{10, 40})
+	wantEqual(t, "listed and counted problems", []int{len(got.Problems.Items), got.Problems.Count}, []int{10, 40})
 }
 
-// slowNodes is a fake source whose Services call takes five seconds. If the caller cancels earlier, it reports a node
+// slowNodes is a fake source whose Condition call takes five seconds. If the caller cancels earlier, it reports a node
 // as unreachable, as the real agent does.
 type slowNodes struct{ *fake }
 
-func (slowNodes) Services(ctx context.Context, _ string) (api.ServiceList, error) {
+func (slowNodes) Condition(ctx context.Context) (web.Condition, error) {
 	select {
 	case <-ctx.Done():
-		return api.ServiceList{Silent: []api.SilentNode{{Node: "home"}}}, nil
+		return web.Condition{Services: api.ServiceList{Silent: []api.SilentNode{{Node: "home"}}}}, nil
 	case <-time.After(5 * time.Second):
-		return api.ServiceList{}, nil
+		return web.Condition{}, nil
 	}
 }
 
@@ -108,21 +108,22 @@ func TestAbortedRequestSilencesNoNode(t *testing.T) {
 	})
 }
 
-// TestServicesOnDemand checks that only the Services view queries the nodes for their services, and that consecutive
-// requests share one cached result.
+// TestServicesOnDemand checks that the nodes are asked for their condition only while a view shows it, and that those
+// views share one answer.
 func TestServicesOnDemand(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := cluster(3, 5)
 		h := handler(t, f)
-		for _, view := range []string{"summary", "topology", "machines", "networks", "names", "ports", "endpoints"} {
+		for _, view := range []string{"summary", "topology", "machines", "networks", "names", "endpoints"} {
 			get[any](t, h, "/api/"+view)
 		}
 		wantEqual(t, "requests for the other views", f.serviceRequests(), 0)
-		get[any](t, h, "/api/services")
-		get[any](t, h, "/api/services?q=db")
+		for _, view := range []string{"services", "services?q=db", "overview", "ports"} {
+			get[any](t, h, "/api/"+view)
+		}
 		time.Sleep(time.Hour)
-		wantEqual(t, "requests an hour after two pages have asked", f.serviceRequests(), 1)
+		wantEqual(t, "requests an hour after the views have asked", f.serviceRequests(), 1)
 	})
 }
 
@@ -144,11 +145,19 @@ func TestExternalServices(t *testing.T) {
 func TestLabelledServices(t *testing.T) {
 	t.Parallel()
 	f := cluster(3, 1)
-	f.services = api.ServiceList{External: sampleExternalServices()}
-	f.replicas = []api.ServiceInstance{{Service: "api", Node: "alpha", Namespace: "default", Container: "web-00000", State: "ready"}}
+	f.services = api.ServiceList{Items: sampleReplicas(), External: sampleExternalServices()}
 	h := handler(t, f)
-	wantEqual(t, "rows", get[servicePage](t, h, "/api/services").column("service"), []string{"nas", "printer", "api"})
-	wantEqual(t, "a search for the published port", get[servicePage](t, h, "/api/services?q=8000").column("service"), []string{"api"})
+	wantEqual(t, "rows", get[servicePage](t, h, "/api/services").column("service"), []string{"nas", "printer", "etcd", "etcd"})
+	for query, want := range map[string]string{"10.1.0.2": "alpha 10.1.0.2 ready", "stopped": "beta not-running"} {
+		wantEqual(t, query, get[servicePage](t, h, "/api/services?q="+query).column("node", "address", "readiness"), []string{want})
+	}
+}
+
+func sampleReplicas() []api.ServiceInstance {
+	return []api.ServiceInstance{
+		{Service: "etcd", ServiceLabel: "etcd", Node: "alpha", Name: "etcd1", State: api.ServiceRunning, Readiness: api.ReplicaReady, Address: netip.MustParseAddr("10.1.0.2")},
+		{Service: "etcd", ServiceLabel: "etcd", Node: "beta", Name: "etcd2", State: api.ServiceStopped, Readiness: api.ReplicaNotRunning},
+	}
 }
 
 func sampleExternalServices() []api.ExternalService {

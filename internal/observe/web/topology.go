@@ -9,7 +9,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/monitor"
-	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -21,13 +20,11 @@ const (
 	maxLinkedSites = 8
 )
 
-// Topology is the part of the replicated state that decides the paths between nodes, and this node's probes of them.
+// Topology is the part of the replicated state that decides the paths between nodes.
 type Topology struct {
 	Policy  routes.Policy
 	Relay   string            // the ID of the relay node, if any
 	Members map[string]Member // by node id
-
-	Monitored monitor.Snapshot
 }
 
 // Member describes one node in a Topology.
@@ -37,7 +34,7 @@ type Member struct {
 	Clients []string   // the names of the node's WireGuard clients
 }
 
-// TopologyOf returns the topology in s, without Monitored. The result shares no memory with s.
+// TopologyOf returns the topology in s. The result shares no memory with s.
 func TopologyOf(s *ipam.State) Topology {
 	t := Topology{Policy: routes.PolicyOf(s), Relay: s.Setting(ipam.SettingRelay), Members: map[string]Member{}}
 	clients := map[ipam.NodeID][]string{}
@@ -57,13 +54,12 @@ func TopologyOf(s *ipam.State) Topology {
 // Machine, RoundTripMs and LastAnswerMs are always measured from the local node.
 type machine struct {
 	api.Node
-	Self    bool              `json:"self"`
-	NAT     bool              `json:"nat"`
-	Relay   bool              `json:"relay"`
-	Router  netip.Addr        `json:"router,omitzero"`
-	Clients []string          `json:"clients,omitempty"`
-	Why     string            `json:"why,omitempty"`
-	Problem *api.CheckFinding `json:"problem,omitempty"`
+	Self    bool       `json:"self"`
+	NAT     bool       `json:"nat"`
+	Relay   bool       `json:"relay"`
+	Router  netip.Addr `json:"router,omitzero"`
+	Clients []string   `json:"clients,omitempty"`
+	Why     string     `json:"why,omitempty"`
 
 	side routes.Side
 }
@@ -71,25 +67,6 @@ type machine struct {
 // isDown reports whether a node's machine is down. A lost node counts as down unless its machine answers probes.
 func isDown(n api.Node) bool {
 	return n.Machine == string(monitor.Dead) || n.Status == api.NodeLost && n.Machine != string(monitor.Alive)
-}
-
-// problemOfNode returns why another node does not answer, or nil if it answers. The checks cover the local node.
-func problemOfNode(n api.Node, peer monitor.Peer) *api.CheckFinding {
-	isSilent := n.Status == api.NodeLost || n.Status == api.NodeUnknown && peer.RelayDown
-	switch {
-	case n.Self:
-		return nil
-	case isSilent:
-		found := service.SilentAgent(n.Name, peer)
-		severity := api.SeverityError
-		if peer.State == monitor.Alive {
-			severity = api.SeverityWarning // Its containers keep their networks.
-		}
-		return &api.CheckFinding{Node: n.Name, Code: found.Code, Severity: severity, Message: found.Message, Mend: found.Mend}
-	case n.Machine == string(monitor.Dead):
-		return &api.CheckFinding{Node: n.Name, Severity: api.SeverityError, Message: "node " + n.Name + " answers no probes of this node", Mend: "this names the cause: stellar check"}
-	}
-	return nil
 }
 
 func (m machine) down() bool { return isDown(m.Node) }
@@ -119,7 +96,6 @@ func listMachines(ctx context.Context, src Source, nodes *cached[[]api.Node]) (m
 		m := machine{
 			Node: n, Self: n.Self, NAT: member.Side.Hidden, Relay: t.Policy.Relay && n.ID == t.Relay,
 			Router: member.Router, Clients: member.Clients, side: member.Side,
-			Problem: problemOfNode(n, t.Monitored.Of(ipam.NodeID(n.ID))),
 		}
 		if m.Relay {
 			v.relay = m.Name
@@ -130,13 +106,17 @@ func listMachines(ctx context.Context, src Source, nodes *cached[[]api.Node]) (m
 	return v, nil
 }
 
-func (v machineView) findings() (all []api.CheckFinding) {
+// conditions counts the machines by their status. A machine that answers no probes counts as "dead" instead.
+func (v machineView) conditions() map[string]int {
+	counts := map[string]int{}
 	for _, m := range v.all {
-		if m.Problem != nil {
-			all = append(all, *m.Problem)
+		if m.Machine == string(monitor.Dead) {
+			counts[m.Machine]++
+		} else {
+			counts[m.Status]++
 		}
 	}
-	return all
+	return counts
 }
 
 // between returns the path that container traffic takes between two machines, and the reason for that path. Both
@@ -179,7 +159,10 @@ func (s *Server) machines(ctx context.Context, query url.Values) (page[machine],
 
 var machineListing = listing[machine]{
 	text: func(m machine) []string {
-		return []string{m.Name, m.Address, addrText(m.Link), m.Status, m.Machine, m.Path, m.Role, tagText(m.NAT, "NAT"), tagText(m.Relay, "relay")}
+		return []string{
+			m.Name, m.Address, addrText(m.Link), m.Status, m.Machine, m.Path, m.Why, m.Role,
+			tagText(m.Self, "this node"), tagText(m.NAT, "NAT"), tagText(m.Relay, "relay"),
+		}
 	},
 	state: func(m machine) string { return m.Status },
 	node:  func(m machine) string { return m.Name },

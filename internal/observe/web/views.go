@@ -27,12 +27,9 @@ type views struct {
 	names     *cached[[]nameRow]
 	routes    *cached[routeView]
 	raft      *cached[raftView]
-	forwards  *cached[[]api.PortForward]
-	services  *cached[api.ServiceList]
+	condition *cached[Condition]
 	public    *cached[api.PublicView]
 	peers     peerCache
-
-	overviewForwards *cached[[]api.PortForward] // with fewer probes than forwards
 }
 
 func newViews(src Source) *views {
@@ -43,11 +40,7 @@ func newViews(src Source) *views {
 	v.rows = newCached(viewTTL, func(ctx context.Context) ([]nodeRow, error) { return nodeRows(ctx, src, v.nodes) })
 	v.endpoints = newCached(viewTTL, src.ClusterEndpoints)
 	v.details = newCached(viewTTL, v.listEndpoints)
-	v.forwards = newCached(peerInterval, func(ctx context.Context) ([]api.PortForward, error) {
-		return src.PortForwards(ctx, api.PortForwardQuery{Probe: true})
-	})
-	v.overviewForwards = newCached(peerInterval, (&sparingProber{src: src}).list)
-	v.services = newCached(peerInterval, func(ctx context.Context) (api.ServiceList, error) { return src.Services(ctx, "") })
+	v.condition = newCached(viewTTL, src.Condition)
 	v.public = newCached(peerInterval, src.PublicPorts)
 	v.networks = newCached(viewTTL, func(ctx context.Context) (networkView, error) { return v.listNetworks(ctx, src) })
 	v.names = newCached(viewTTL, func(ctx context.Context) ([]nameRow, error) { return listNames(ctx, src) })
@@ -214,7 +207,7 @@ func lookAtRaft(ctx context.Context, src Source) (v raftView, err error) {
 
 var nodeListing = listing[nodeRow]{
 	text: func(r nodeRow) []string {
-		return []string{r.Name, r.Address, r.Subnet.String(), r.Status, r.Role, r.ID, r.Version}
+		return []string{r.Name, r.Address, r.Subnet.String(), r.Status, r.Role, r.ID, r.Version, tagText(r.Self, "this node")}
 	},
 	state: func(r nodeRow) string { return r.Status },
 	node:  func(r nodeRow) string { return r.Name },
@@ -233,30 +226,34 @@ var nodeListing = listing[nodeRow]{
 	},
 }
 
-var endpointListing = listing[api.Endpoint]{
-	text: func(e api.Endpoint) []string {
-		return []string{e.Container, e.Name, e.DNSName, e.Namespace, addrText(e.Address), addrText(e.IPv6Address), addrText(e.DockerAddress), e.Node, e.State, e.MAC, e.HostIfname, e.Reason, e.Network}
+var endpointListing = listing[endpointRow]{
+	text: func(e endpointRow) []string {
+		return []string{
+			e.Container, e.Label, e.DNSName, e.Namespace, e.Node, e.Network, e.State, e.Reason, tagText(e.Down, "machine down"),
+			addrText(e.Address), addrText(e.IPv6Address), tagText(e.DockerAddress.IsValid(), "Docker: "+addrText(e.DockerAddress)),
+			e.MAC, e.Ifname, e.HostIfname,
+		}
 	},
-	state:   func(e api.Endpoint) string { return e.State },
-	node:    func(e api.Endpoint) string { return e.Node },
-	network: func(e api.Endpoint) string { return e.Network },
+	state:   func(e endpointRow) string { return e.State },
+	node:    func(e endpointRow) string { return e.Node },
+	network: func(e endpointRow) string { return e.Network },
 	first:   "container",
-	less: map[string]func(a, b api.Endpoint) int{
-		"container": func(a, b api.Endpoint) int {
-			return cmp.Or(natural(containerName(a), containerName(b)), strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Ifname, b.Ifname))
+	less: map[string]func(a, b endpointRow) int{
+		"container": func(a, b endpointRow) int {
+			return cmp.Or(natural(a.Label, b.Label), strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Ifname, b.Ifname))
 		},
-		"namespace": byKey(func(e api.Endpoint) string { return e.Namespace }),
-		"network":   byKey(func(e api.Endpoint) string { return e.Network }),
-		"address":   func(a, b api.Endpoint) int { return a.Address.Compare(b.Address) },
-		"node":      func(a, b api.Endpoint) int { return natural(a.Node, b.Node) },
-		"state":     byKey(func(e api.Endpoint) string { return e.State }),
-		"since":     func(a, b api.Endpoint) int { return b.Since.Compare(a.Since) }, // the page shows ages
+		"namespace": byKey(func(e endpointRow) string { return e.Namespace }),
+		"network":   byKey(func(e endpointRow) string { return e.Network }),
+		"address":   func(a, b endpointRow) int { return a.Address.Compare(b.Address) },
+		"node":      func(a, b endpointRow) int { return natural(a.Node, b.Node) },
+		"state":     byKey(func(e endpointRow) string { return e.State }),
+		"since":     func(a, b endpointRow) int { return b.Since.Compare(a.Since) }, // the page shows ages
 	},
 }
 
 var routeListing = listing[routeRow]{
 	text: func(r routeRow) []string {
-		return []string{r.Destination.String(), addrText(r.Via), r.Dev, r.Node, r.State, r.Reason}
+		return []string{r.Destination.String(), addrText(r.Via), r.Dev, r.Node, r.Path, r.State, r.Reason, tagText(r.Drift, "drift")}
 	},
 	state: func(r routeRow) string { return r.State },
 	node:  func(r routeRow) string { return r.Node },

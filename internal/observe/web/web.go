@@ -43,11 +43,10 @@ type Source interface {
 	ClusterEndpoints(ctx context.Context) ([]api.Endpoint, error)
 	// PeerEndpoints requests another node's endpoints from its agent.
 	PeerEndpoints(ctx context.Context, nodeID string) ([]api.Endpoint, error)
-	PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error)
+	// Condition asks all nodes for their status, services and forwarded ports.
+	Condition(ctx context.Context) (Condition, error)
 	// PublicPorts asks all nodes what the internet can reach.
 	PublicPorts(ctx context.Context) (api.PublicView, error)
-	// Services asks all nodes for the services of a compose project, or of all projects for "".
-	Services(ctx context.Context, project string) (api.ServiceList, error)
 	Topology(ctx context.Context) (Topology, error)
 	Networks(ctx context.Context) ([]api.Network, []api.NetworkGrant, error)
 	// Names returns the zone of this node's DNS server. The caller may modify the result.
@@ -59,6 +58,16 @@ type Source interface {
 	RouteDrift(ctx context.Context) ([]api.Route, error)
 	RaftPeers(ctx context.Context) ([]api.RaftPeer, error)
 	RaftStats(ctx context.Context) (api.RaftStats, error)
+}
+
+// Condition is the state of the cluster at one moment. The first screen and the views of services and ports show the
+// same Condition.
+type Condition struct {
+	Services api.ServiceList
+	External []api.CheckFinding // the faults of the external services
+	Forwards []api.PortForward  // probed
+	// Report has the findings of `stellar check` about the above, and about the agents. Its Notes say what is unknown.
+	Report api.CheckReport
 }
 
 // Server serves the page. Make it with New.

@@ -226,7 +226,7 @@ func TestErrorsKeepTheirHint(t *testing.T) {
 	f := newFake()
 	f.status = api.StatusReport{Node: "a", Checks: []api.Check{{Name: api.CheckReady, State: api.Warn, Reason: "waiting"}}}
 	none := api.Errorf(api.CodeNotInitialized, "this node belongs to no cluster yet").WithHint("make one: stellar cluster init")
-	for _, m := range []string{"Nodes", "ClusterEndpoints", "RouteDrift", "Routes", "RaftStats", "Networks", "Names", "Services"} {
+	for _, m := range []string{"Nodes", "ClusterEndpoints", "RouteDrift", "Routes", "RaftStats", "Networks", "Names", "Condition"} {
 		f.fail[m] = none
 	}
 	h := web.New(f, token, nil).Handler(t.Context())

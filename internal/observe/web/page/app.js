@@ -76,10 +76,17 @@ function open() {
   if (link.state !== 'denied') refreshView();
 }
 
+// healthChip grades this node. On the first screen, it is green only if the whole cluster is known to be healthy.
+function healthChip(state) {
+  if (state !== 'OK') return chip(state, state === 'ERR' ? 'Error' : 'Warning');
+  const isClusterInDoubt = place.view === 'machines' && overview?.state !== 'OK';
+  return isClusterInDoubt ? chip('', 'This node') : chip(state, 'Healthy');
+}
+
 function showHealth(s) {
   const bad = s.checks.filter((c) => c.state !== 'OK');
   const words = bad.length === 0 ? 'All checks of this node pass' : `${plural(bad.length, 'finding')} on this node: ${bad.map((c) => c.name).join(', ')}`;
-  update(healthLine, [chip(s.state, s.state === 'ERR' ? 'Error' : s.state === 'WARN' ? 'Warning' : 'Healthy'), h('span', {}, printable(words))]);
+  update(healthLine, [healthChip(s.state), h('span', {}, printable(words))]);
   update(checks, s.checks.map((c) => h('li', {}, chip(c.state, c.name), h('div', {}, text(c.problem || c.reason || 'OK'), fix(c.fix)))));
 }
 
@@ -89,7 +96,6 @@ function showTop() {
   top.hidden = false;
   update(tiles, [figures(place.view, summary, overview)]);
   showHealth(summary);
-  view.showProblems?.(summary);
 }
 
 function setTrouble(words) {

@@ -92,8 +92,8 @@ export function clock(when) {
 // grades of the words that the API has for states. Not colour alone: each has a sign.
 const grades = {
   ok: ['OK', 'alive', 'answered', 'ok', 'attached', 'ready', 'held', 'leader', 'follower', 'attach', 'free', 'bound', 'shared', 'unreachable', 'running', 'healthy', 'answering'],
-  warn: ['WARN', 'not ready', 'provisional', 'pending', 'retrying', 'joining', 'unknown', 'draining', 'candidate', 'missing', 'not-adjacent', 'stray', 'quarantined', 'removed', 'repair', 'starting', 'paused'],
-  err: ['ERR', 'dead', 'machine does not answer', 'rejected', 'reject', 'lost', 'fenced', 'silent', 'stalled', 'diverged', 'conflict', 'crashed', 'restarting', 'unhealthy', 'refusing', 'detached'],
+  warn: ['WARN', 'not ready', 'provisional', 'pending', 'retrying', 'joining', 'unknown', 'draining', 'candidate', 'missing', 'not-adjacent', 'stray', 'quarantined', 'removed', 'repair', 'starting', 'paused', 'no-address'],
+  err: ['ERR', 'dead', 'machine does not answer', 'rejected', 'reject', 'lost', 'fenced', 'silent', 'stalled', 'diverged', 'conflict', 'crashed', 'restarting', 'unhealthy', 'refusing', 'detached', 'probe-fails'],
 };
 const calm = new Set(['bound', 'free', 'shared', 'follower', 'unreachable', 'detach']);
 

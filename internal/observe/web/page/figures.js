@@ -1,6 +1,6 @@
 // This module renders the tiles above a view. The first screen counts machines, services, public ports and problems.
 // Addresses, endpoints and Raft have a tile on their own tabs.
-import { h, number, plural, percent, printable } from './dom.js';
+import { h, number, plural, percent, printable, grade } from './dom.js';
 
 const sum = (counts) => Object.values(counts).reduce((a, b) => a + b, 0);
 
@@ -9,18 +9,22 @@ const figure = (title, value, more, kind = '') => h('div', { class: 'figure' }, 
 // unknown is the tile for a part of the overview that has not arrived, or has failed.
 const unknown = (title, part) => figure(title, '–', part ? 'unknown' : 'asking the nodes…', part ? 'warn' : '');
 
-function machines(s) {
-  const dead = sum(s.dead);
-  const others = Object.entries(s.nodes).filter(([status]) => status !== 'ready').map(([status, n]) => [status, n - (s.dead[status] ?? 0)]);
-  const troubles = [['dead', dead], ...others].filter(([, n]) => n > 0).map(([word, n]) => `${number(n)} ${word}`).join(', ');
-  if (!troubles) return figure('Machines', number(sum(s.nodes)), 'all ready');
-  return figure('Machines', number(sum(s.nodes)), troubles, dead ? 'err' : 'warn');
+function machines({ machines: counts }) {
+  const troubles = Object.entries(counts).filter(([word]) => word !== 'ready').map(([word, n]) => `${number(n)} ${word}`).join(', ');
+  if (!troubles) return figure('Machines', number(sum(counts)), 'all ready');
+  return figure('Machines', number(sum(counts)), troubles, counts.dead ? 'err' : 'warn');
 }
 
-function services(part) {
-  if (!part || part.problem) return unknown('Services', part);
-  const troubles = [part.failing && `${number(part.failing)} failing`, part.silent && `no answer from ${plural(part.silent, 'node')}`].filter(Boolean).join(', ');
-  return figure('Services', number(part.total), troubles || 'none failing', troubles ? 'warn' : '');
+// serviceTroubles says what is wrong with the services, for their tile and for their view.
+export const serviceTroubles = ({ failing, unknown: unsure, silent }) =>
+  [failing && `${number(failing)} failing`, unsure && `${number(unsure)} unknown`, silent && `no answer from ${plural(silent, 'node')}`].filter(Boolean).join(', ');
+
+function services(overview) {
+  if (!overview || overview.problem) return unknown('Services', overview);
+  const { total, failing } = overview.services;
+  const troubles = serviceTroubles(overview.services);
+  if (!troubles) return figure('Services', number(total), 'none failing');
+  return figure('Services', number(total), troubles, failing ? 'err' : 'warn');
 }
 
 function publicPorts(part) {
@@ -30,18 +34,12 @@ function publicPorts(part) {
   return figure('Public ports', number(part.total), 'forwarded or published');
 }
 
-// problems counts this node's findings, the machines that are down, and the failing services and forwarded ports.
-function problems(s, overview) {
-  if (!overview) return unknown('Problems', overview);
-  const kinds = [
-    [s.checks.filter((c) => c.state !== 'OK').length, 'check'], [s.machines.count, 'machine'],
-    [overview.services.failing, 'service', '#/services'], [overview.forwards.findings?.count, 'port', '#/ports'],
-  ].filter(([n]) => n > 0);
-  const total = sum(kinds.map(([n]) => n));
-  const isPartial = overview.services.problem || overview.services.silent || overview.forwards.problem;
-  if (total === 0) return isPartial ? figure('Problems', '0', 'not all nodes have answered', 'warn') : figure('Problems', '0', 'none found');
-  const parts = kinds.map(([n, what, href], i) => [i ? ', ' : '', href ? h('a', { href }, plural(n, what)) : plural(n, what)]);
-  return figure('Problems', number(total), parts, 'err');
+function problems(overview) {
+  if (!overview || overview.problem) return unknown('Problems', overview);
+  const { state, findings } = overview;
+  if (state === 'OK') return figure('Problems', '0', 'none found');
+  if (findings.count === 0) return figure('Problems', '–', 'not everything is known', 'warn');
+  return figure('Problems', number(findings.count), 'listed below', grade(state));
 }
 
 function addresses(s) {
@@ -62,7 +60,7 @@ function raft(s) {
 }
 
 const tiles = {
-  machines: (s, overview) => [machines(s), services(overview?.services), publicPorts(overview?.public), problems(s, overview)],
+  machines: (s, overview) => [machines(s), services(overview), publicPorts(overview?.public), problems(overview)],
   map: (s) => [addresses(s)],
   endpoints: (s) => [endpoints(s)],
   raft: (s) => [raft(s)],

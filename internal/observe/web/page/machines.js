@@ -3,10 +3,11 @@ import { h, text, number, plural, milliseconds, span, chip, tag, pathBadge, href
 import { ask } from './link.js';
 import { Table } from './table.js';
 import { Diagram, condition, host } from './diagram.js';
-import { ProblemsCard, fix } from './problems.js';
+import { ProblemsCard } from './problems.js';
 import { PublicCard } from './public.js';
 
 const MAX_CLIENTS = 8;
+const MAX_AGE = 15000; // ms after which an overview is unknown, as after a time in the background
 
 const lastAnswer = (m) => (m.lastAnswerMs ? `${span(m.lastAnswerMs)} ago` : '');
 
@@ -20,7 +21,6 @@ function details(m) {
   ];
   return [
     h('h3', {}, text(m.name), m.self ? tag('this node') : null, m.relay ? tag('relay') : null),
-    m.problem ? h('div', {}, h('p', { class: 'reason' }, text(m.problem.message)), fix(m.problem.mend)) : null,
     h('dl', { class: 'facts' }, facts.filter(([, value]) => value).map(([title, value]) => [h('dt', {}, title), h('dd', {}, text(value))])),
     h('p', { class: 'actions', 'data-key': 'links' },
       h('a', { href: href('endpoints', { node: m.name }) }, plural(m.endpoints, 'endpoint')), h('a', { href: href('ports', { node: m.name }) }, 'Published ports')),
@@ -65,6 +65,7 @@ export function machinesView(app, place) {
   const left = new AbortController();
   let askingNodes = false;
   let overview = null;
+  let received = 0; // when the overview came
   const refresh = () => {
     askNodes(); // A silent node delays this answer by seconds, so the next refresh does not wait for it.
     return Promise.all([draw(), table.refresh()]);
@@ -104,27 +105,32 @@ export function machinesView(app, place) {
     }
   }
 
+  function showOverview(data) {
+    if (left.signal.aborted || data === overview) return;
+    overview = data;
+    problemsCard.show(data);
+    if (data) publicCard.show(data.public);
+    app.setOverview(data);
+  }
+
   async function askNodes() {
+    if (Date.now() - received > MAX_AGE) showOverview(null);
     if (askingNodes) return;
     askingNodes = true;
-    const previous = overview;
     try {
-      overview = (await ask('/api/overview', left.signal)).data;
+      showOverview((await ask('/api/overview', left.signal)).data);
     } catch (problem) {
       const keepsOldData = problem.code === 'gone' && overview; // The banner says that the data is old.
-      if (!keepsOldData) overview = { services: { problem }, public: { problem: { code: problem.code, message: problem.message } }, forwards: { problem } };
+      if (!keepsOldData) showOverview({ problem, public: { problem: { code: problem.code, message: problem.message } } });
     }
+    received = Date.now();
     askingNodes = false;
-    if (left.signal.aborted || overview === previous) return;
-    publicCard.show(overview.public);
-    app.setOverview(overview);
   }
 
   const el = h('div', {}, problemsCard.el, publicCard.el, card('machines', 'Machines', count, state, body),
     card('paths', tableTitle, h('p', { class: 'count' }, 'Machine, RTT and last answer are measured from this node.'), table.el));
   return {
     title: 'Overview', el, refresh,
-    showProblems: (summary) => problemsCard.show(summary, overview),
     leave() {
       left.abort();
       abort?.abort();
