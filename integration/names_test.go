@@ -18,6 +18,7 @@ import (
 
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // asker asks the DNS server of a node from inside a container, by one socket.
@@ -177,6 +178,7 @@ func TestNames(t *testing.T) {
 // names can be set by hand. The same cluster serves the checks of containers' identities.
 func TestServices(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "conntrack")
 	nodes := startClusterOf(t, 2, nodeOptions{})
 	a, b := nodes[0], nodes[1]
 	idA, one, two, plain := unique("ask"), unique("one"), unique("two"), unique("plain")
@@ -207,6 +209,10 @@ func TestServices(t *testing.T) {
 	asks.becomes(plain+inDefault, alone.Address)
 	if out := a.cli("dns", "query", "_http._tcp.web", "SRV"); strings.Count(out, " 8080 ") != 2 {
 		t.Errorf("SRV of the service:\n%s", out)
+	}
+	// Only a probe that is under way may have an entry. Several have passed while the other containers became ready.
+	if flows := a.host.Run(t, "conntrack", "-L", "-p", "tcp", "-d", first.Address); strings.Count(flows, "dport=8080") > 1 {
+		t.Errorf("the probes leave conntrack entries behind:\n%s", flows)
 	}
 	if out, err := b.exec(two, "killall", "httpd"); err != nil {
 		t.Fatalf("killall: %v\n%s", err, out)

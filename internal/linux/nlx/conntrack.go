@@ -113,6 +113,22 @@ func (c *Conn) DeleteFlowsTo(protocol uint8, ports []uint16, match func(Flow) bo
 	return c.deleteFlows(filters, func(f Flow) bool { return f.Protocol == protocol && set[f.Dst.Port()] && match(f) })
 }
 
+// DeleteTCPFlow deletes the conntrack entry of one IPv4 TCP connection, if there is one. It does not walk the table.
+func (c *Conn) DeleteTCPFlow(src, dst netip.AddrPort) error {
+	tuple := nested(unix.NLA_F_NESTED|nl.CTA_TUPLE_ORIG,
+		nested(unix.NLA_F_NESTED|nl.CTA_TUPLE_IP,
+			nl.NewRtAttr(nl.CTA_IP_V4_SRC, src.Addr().AsSlice()),
+			nl.NewRtAttr(nl.CTA_IP_V4_DST, dst.Addr().AsSlice())),
+		nested(unix.NLA_F_NESTED|nl.CTA_TUPLE_PROTO,
+			nl.NewRtAttr(nl.CTA_PROTO_NUM, nl.Uint8Attr(unix.IPPROTO_TCP)),
+			nl.NewRtAttr(nl.CTA_PROTO_SRC_PORT, nl.BEUint16Attr(src.Port())),
+			nl.NewRtAttr(nl.CTA_PROTO_DST_PORT, nl.BEUint16Attr(dst.Port()))))
+	if err := c.change(ctDelete, 0, conntrackMsg(unix.AF_INET), tuple); err != nil && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("delete tracked connection: %w", err)
+	}
+	return nil
+}
+
 // flowFilter restricts a conntrack dump to the connections whose original or reply tuple matches. Kernels before 5.8
 // ignore the filter.
 type flowFilter struct {

@@ -1,4 +1,5 @@
-// Package synprobe tests whether a TCP port accepts connections, without the program at that port noticing.
+// Package synprobe tests whether a TCP port accepts connections, without the program at that port noticing. It also
+// keeps periodic probes out of the conntrack table.
 package synprobe
 
 import (

@@ -14,14 +14,13 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/linux/synprobe"
 )
 
 const (
-	// probeSoon is the interval between TCP probes while a container is not ready. probePause is the interval once it is
-	// ready. A replica that closes its port stays in DNS answers until the next probe, so for up to probePause.
-	probeSoon, probePause = 100 * time.Millisecond, 250 * time.Millisecond
-	// httpProbePause is the interval between HTTP probes.
-	httpProbePause = time.Second
+	// probeInterval is the time between two probes. A replica that closes its port stays in DNS answers for up to that
+	// long. probeSoon replaces it while a TCP probe fails, so that a starting replica is answered promptly.
+	probeInterval, probeSoon = time.Second, 100 * time.Millisecond
 	// probeSpacing bounds the processor time of all probes together. With n targets, no interval is shorter than
 	// n*probeSpacing, so a node sends about 1,000 probes a second at most.
 	probeSpacing = time.Millisecond
@@ -48,6 +47,7 @@ type prober struct {
 	running map[target]runningProbe
 	count   atomic.Int64 // len(running), for the probes' goroutines
 	tasks   sync.WaitGroup
+	cleaner synprobe.Cleaner
 }
 
 type runningProbe struct {
@@ -56,7 +56,9 @@ type runningProbe struct {
 }
 
 func newProber(report func(context.Context, target, string)) *prober {
-	return &prober{probe: probeOnce, report: report, running: map[target]runningProbe{}}
+	p := &prober{report: report, running: map[target]runningProbe{}}
+	p.probe = p.probeOnce
+	return p
 }
 
 // update starts and stops probes so that they match targets. All probes stop when ctx ends.
@@ -82,8 +84,11 @@ func (p *prober) update(ctx context.Context, targets map[target]probeSpec) {
 	}
 }
 
-// wait blocks until all probes have stopped.
-func (p *prober) wait() { p.tasks.Wait() }
+// wait blocks until all probes have stopped. The prober cannot be used afterwards.
+func (p *prober) wait() {
+	p.tasks.Wait()
+	p.cleaner.Close()
+}
 
 // run probes one target until ctx ends.
 func (p *prober) run(ctx context.Context, t target, path string) {
@@ -109,30 +114,28 @@ func (p *prober) run(ctx context.Context, t target, path string) {
 
 // interval returns the time from the start of a probe to the start of the next.
 func (p *prober) interval(path string, last probeResult) time.Duration {
-	interval := probePause
-	switch {
-	case path != "":
-		interval = httpProbePause
-	case last.failure != "":
+	interval := probeInterval
+	if path == "" && last.failure != "" {
 		interval = probeSoon
 	}
 	return max(interval, time.Duration(p.count.Load())*probeSpacing)
 }
 
-// probeOnce connects to the address, and sends an HTTP request if path is set. It returns within probeTime.
-func probeOnce(ctx context.Context, at netip.AddrPort, path string) probeResult {
+// probeOnce sends an HTTP request to the address. If path is empty, it only starts a handshake, so that the container's
+// program sees no connection to log. It returns within probeTime.
+func (p *prober) probeOnce(ctx context.Context, at netip.AddrPort, path string) probeResult {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	dialer := net.Dialer{KeepAlive: -1}
-	conn, err := dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, at)
-	if err != nil {
+	var result probeResult
+	dialer, use := synprobe.Dialer(), func(net.Conn) {}
+	if path != "" {
+		dialer = net.Dialer{KeepAlive: -1}
+		use = func(conn net.Conn) { result = probeHTTP(ctx, conn, at, path) }
+	}
+	if err := p.cleaner.Connect(ctx, dialer, at, use); err != nil {
 		return dialFailure(at.Port(), err)
 	}
-	defer conn.Close()
-	if path == "" {
-		return probeResult{}
-	}
-	return probeHTTP(ctx, conn, at, path)
+	return result
 }
 
 func dialFailure(port uint16, err error) probeResult {

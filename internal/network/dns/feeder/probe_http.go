@@ -33,10 +33,8 @@ var (
 
 // probeHTTP requests path on a new connection to at. The probe passes for a status from 200 to 399, and follows no
 // redirect. It returns when ctx ends, at the latest.
-func probeHTTP(ctx context.Context, conn *net.TCPConn, at netip.AddrPort, path string) probeResult {
+func probeHTTP(ctx context.Context, conn net.Conn, at netip.AddrPort, path string) probeResult {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // Closing interrupts a blocked read.
-	// End with a reset. Otherwise each probe would leave an entry in the host's conntrack table for two minutes.
-	_ = conn.SetLinger(0) // fails only if the connection is closed
 
 	answer := &io.LimitedReader{R: conn, N: maxProbeAnswer}
 	reader := bufio.NewReaderSize(answer, probeBuffer)

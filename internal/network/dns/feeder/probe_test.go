@@ -100,9 +100,11 @@ func TestHTTPProbe(t *testing.T) {
 			if tt.failure != "" {
 				want.failure = fmt.Sprintf("GET /healthz?a=%%20 at port %d %s", at.Port(), tt.failure)
 			}
-			got := probeOnce(t.Context(), at, "/healthz?a=%20")
+			p := newProber(nil)
+			defer p.wait()
+			got := p.probeOnce(t.Context(), at, "/healthz?a=%20")
 			if got.isMiss { // As in the prober, only a second miss counts.
-				got = probeOnce(t.Context(), at, "/healthz?a=%20")
+				got = p.probeOnce(t.Context(), at, "/healthz?a=%20")
 			}
 			if got != want {
 				t.Errorf("got %+v, want %+v", got, want)
@@ -114,12 +116,14 @@ func TestHTTPProbe(t *testing.T) {
 // TestEndlessAnswerCostsLittleMemory is not parallel, because it counts the allocations of the whole process.
 func TestEndlessAnswerCostsLittleMemory(t *testing.T) {
 	const probes = 50
+	p := newProber(nil)
+	defer p.wait()
 	for _, first := range []string{statusOK, statusOK + "\r\n"} {
 		at := serveRaw(t, send(first, strings.Repeat("a: b\r\n", 512), 0))
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for range probes {
-			probeOnce(t.Context(), at, "/")
+			p.probeOnce(t.Context(), at, "/")
 		}
 		runtime.ReadMemStats(&after)
 		if each := (after.TotalAlloc - before.TotalAlloc) / probes; each > maxProbeAnswer/2 {
@@ -173,7 +177,7 @@ func TestProbeRate(t *testing.T) {
 		name, path, failure string
 		targets, perSecond  int
 	}{
-		{name: "ready TCP", targets: 10, perSecond: 40},
+		{name: "ready TCP", targets: 10, perSecond: 10},
 		{name: "unready TCP", failure: "refused", targets: 10, perSecond: 100},
 		{name: "unready HTTP", path: "/", failure: "503", targets: 10, perSecond: 10},
 		{name: "a thousand TCP", failure: "refused", targets: 1000, perSecond: 1000},
@@ -247,7 +251,7 @@ func TestProberFollowsItsTargets(t *testing.T) {
 			{probeSpec{path: "/b"}, nil},
 		} {
 			p.update(t.Context(), map[target]probeSpec{{}: tt.spec})
-			time.Sleep(3 * httpProbePause)
+			time.Sleep(3 * probeInterval)
 			synctest.Wait()
 			var got []string
 			for len(paths) > 0 {
