@@ -224,5 +224,23 @@ networks: {default: {name: shop_front, external: true}}
 	leadsTo("shop-app-1", "spare")
 	home.docker("exec", "shop-app-1", "rm", "/tmp/sick")
 	leadsTo("shop-app-1")
+	home.docker("unpause", "spare")
+	leadsTo("shop-app-1", "spare")
+
+	// The check fails from the unpause on, for which Docker sends no event. The fault is made from outside, because a
+	// paused container runs no command.
+	sick := fmt.Sprintf("/proc/%d/root/tmp/sick", home.nerdctlPID("shop-app-1"))
+	home.docker("pause", "shop-app-1")
+	leadsTo("spare")
+	if err := os.WriteFile(sick, nil, 0o644); err != nil {
+		home.t.Fatal(err)
+	}
+	home.docker("unpause", "shop-app-1")
+	home.docker("pause", "spare")
+	leadsTo("shop-app-1", "spare")
+	home.docker("unpause", "spare")
+	leadsTo("spare")
+	home.docker("exec", "shop-app-1", "rm", "/tmp/sick")
+	leadsTo("shop-app-1", "spare")
 	home.docker("rm", "-f", "spare")
 }

@@ -141,24 +141,27 @@ func (c *healthCache) apply(event containerEvent) {
 	}
 }
 
-// update is apply without the callback. A container that was healthy before a pause is still healthy afterwards.
+// update is apply without the callback.
+//
+// dockerd marks a container as unhealthy whenever it stops the container's checks, and sends no health_status event for
+// that. It does so at a pause and at an exit. The next such event therefore comes with the first check that passes.
 func (c *healthCache) update(event containerEvent) (concernsHealth bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.exits.apply(event)
-	switch id, action := event.Actor.ID, event.Action; {
+	id, action := event.Actor.ID, event.Action
+	switch {
 	case action == "pause":
 		c.paused[id] = true
-	case action == "unpause":
+	case action == "unpause", action == "die":
 		delete(c.paused, id)
-	case action == "health_status: healthy":
-		c.healthy[id] = true
-	case action == "die", strings.HasPrefix(action, "health_status"):
-		delete(c.healthy, id)
-		delete(c.resumed, id)
-		delete(c.paused, id)
-	default:
+	case !strings.HasPrefix(action, "health_status"):
 		return false
+	}
+	delete(c.resumed, id)
+	delete(c.healthy, id)
+	if action == "health_status: healthy" {
+		c.healthy[id] = true
 	}
 	return true
 }

@@ -2,12 +2,14 @@ package dockerstate
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -107,5 +109,41 @@ func TestHealthWatcher(t *testing.T) {
 	becomes(Unhealthy)
 	if w.Paused("job") || !w.Paused("db") {
 		t.Error("the events of pauses have no effect")
+	}
+}
+
+// TestHealthAfterPause: dockerd sends no event when a pause makes a container unhealthy, and none for the checks that
+// fail afterwards.
+func TestHealthAfterPause(t *testing.T) {
+	t.Parallel()
+	const healthy, starting = `[{"Id":"web","Status":"Up (healthy)"}]`, `[{"Id":"web","Status":"Up (health: starting)"}]`
+	started := time.Now().Add(-time.Hour)
+	for _, tt := range []struct {
+		name     string
+		listings []string // one for each run of dockerd
+		actions  []string
+		want     Health
+	}{
+		{"no check has passed since", []string{healthy}, []string{"pause", "unpause"}, Unhealthy},
+		{"a check has passed since", []string{healthy}, []string{"pause", "unpause", "health_status: healthy"}, Healthy},
+		{"the listing has missed the pause", []string{healthy}, []string{"unpause"}, Unhealthy},
+		{"dockerd has restarted", []string{healthy, starting}, nil, Healthy},
+		{"dockerd has restarted before the pause", []string{healthy, starting}, []string{"pause", "unpause"}, Unhealthy},
+	} {
+		c := newHealthCache(func() {})
+		for _, listing := range tt.listings {
+			c.disconnect()
+			if err := c.store(json.NewDecoder(strings.NewReader(listing))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, action := range tt.actions {
+			event := containerEvent{Action: action}
+			event.Actor.ID = "web"
+			c.apply(event)
+		}
+		if got := c.Health("web", started); got != tt.want || c.Paused("web") {
+			t.Errorf("%s: health %d, paused %t; want %d, false", tt.name, got, c.Paused("web"), tt.want)
+		}
 	}
 }
