@@ -190,3 +190,27 @@ func (b *node) comesBack(when, name string) {
 		return nil
 	})
 }
+
+// TestTakeReplicaOut types the commands of docs/names.md, for a replica of ctr and for one of nerdctl.
+func TestTakeReplicaOut(t *testing.T) {
+	t.Parallel()
+	n := startNerdctlNode(t, nodeOptions{})
+	n.start("client")
+	client := n.asker("client")
+	const network, service = "stellar.io/network=true", "stellar.io/service=web"
+	if _, err := n.containerd.Ctr("run", "-d", "--null-io", "--label", network, "--label", service, testx.BusyboxName, "web-1", "/bin/sleep", "infinity"); err != nil {
+		t.Fatal(err)
+	}
+	n.nerd("run", "-d", "--pull=never", "--name", "web-2", "--net", "none", "-l", network, "-l", service, testx.BusyboxName, "/bin/sleep", "infinity")
+	id := strings.TrimSpace(n.nerd("inspect", "-f", "{{.ID}}", "web-2"))
+	ofNerdctl, staying := n.await(id, "attached").Address, n.start("web-3", "service", "web").Address
+	all := slices.Sorted(slices.Values([]string{n.await("web-1", "attached").Address, ofNerdctl, staying}))
+	client.becomes("web", all...)
+
+	commands := `sudo() { CONTAINERD_ADDRESS=` + n.containerd.Address + ` "$@"; }; ` + exampleOf(t, "ctr containers label")
+	n.mustRunProgram("sh", "-ec", commands)
+	client.becomes("web", staying)
+	client.becomes("web-2", ofNerdctl)
+	n.mustRunProgram("sh", "-ec", strings.ReplaceAll(commands, "=tcp:1", "="))
+	client.becomes("web", all...)
+}

@@ -14,20 +14,26 @@ import (
 	"stellar.io/stellar/internal/base/plural"
 )
 
+const drainEffectOnNames = "A service's name and its forwarded ports lead to the node's replicas only while no other node\n" +
+	"has a healthy one. Each container keeps its own name, and open connections go on."
+
 func (a *app) nodeDrainCommand() *cobra.Command {
 	var off bool
 	cmd := &cobra.Command{
-		Use: "drain NAME", Short: "Stop attaching new containers on a node", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
+		Use: "drain NAME", Short: "Stop attaching new containers on a node, and prefer other nodes' replicas", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
 		Long: "Running containers keep their networks. New containers get no network until you run the\n" +
-			"command with --off.",
+			"command with --off.\n\n" + drainEffectOnNames,
 		Example: "  stellar node drain home\n" +
 			"  stellar node drain home --off",
 	}
-	cmd.Flags().BoolVar(&off, "off", false, "stop draining: attach new containers again")
-	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+	cmd.Flags().BoolVar(&off, "off", false, "stop draining: attach new containers, and answer with the node's replicas again")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		n, err := cl.DrainNode(ctx, args[0], !off)
 		if err != nil {
 			return err
+		}
+		if !off {
+			fmt.Fprintln(stderr, drainEffectOnNames)
 		}
 		return printNode(a, stdout, n)
 	})
