@@ -1,14 +1,19 @@
 package integration
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -97,6 +102,8 @@ func TestClusterRemoval(t *testing.T) {
 
 	// b loses its disk, and comes back in its own place.
 	_ = b.stopAgent(syscall.SIGKILL)
+	c.awaitNodeEvents("b", "node-lost")
+	a.awaitNodeEvents("b", "node-joined", "node-lost")
 	epoch := a.epochOf("172.16.4.0/22")
 	old := b.host.Run(t, "ip", "-br", "address", "show", "stellar0")
 	if err := b.removeData(); err != nil {
@@ -121,6 +128,29 @@ func TestClusterRemoval(t *testing.T) {
 	b.reaches("again", keep.Address)
 	sameState(t, rest)
 	awaitVoters(t, rest)
+	a.awaitNodeEvents("b", "node-joined", "node-lost", "node-removed", "node-joined")
+	c.awaitNodeEvents("d", "node-joined", "node-removed")
+	b.awaitNodeEvents("*")
+}
+
+// awaitNodeEvents waits until the types of n's events about the nodes that match a pattern are exactly want.
+func (n *node) awaitNodeEvents(pattern string, want ...string) {
+	n.t.Helper()
+	n.eventuallyAfter(20*time.Second, fmt.Sprintf("%s has the events %q about %s", n.name, want, pattern), func() error {
+		var got []string
+		err := n.ask(func(ctx context.Context, c *client.Client) error {
+			return c.Events(ctx, api.EventQuery{Subject: pattern}, func(e api.Event) error {
+				if strings.HasPrefix(e.Type, "node-") {
+					got = append(got, e.Type)
+				}
+				return nil
+			})
+		})
+		if err == nil && !slices.Equal(got, want) {
+			return fmt.Errorf("got %q", got)
+		}
+		return err
+	})
 }
 
 // subnetOf returns a node's subnet in the default network, as n's replica has it.

@@ -30,6 +30,9 @@ func (a *app) eventsCommand() *cobra.Command {
 		Use: "events", Short: "Show recent events, or follow new ones", Args: cobra.NoArgs,
 		Long: fmt.Sprintf("Lists events, oldest first. Each agent keeps its last %d events in memory until it\n"+
 			"stops. With -f and -o json, prints one object per line.\n\n"+
+			"Each node reports the others with the types node-joined, node-removed, node-lost and\n"+
+			"node-returned. A node is lost once its agent has not answered for about 15 seconds.\n"+
+			"The types service-down and service-up report a service without a ready replica.\n\n"+
 			"An event must match all filters. Two types are always shown: %s (the reader was\n"+
 			"too slow and missed events) and %s (a node did not answer).", api.EventHistory, api.EventLost, api.EventUnreachable),
 		Example: "  stellar events --since 10m\n" +
@@ -115,7 +118,7 @@ func (c *eventsCmd) print(w io.Writer, e api.Event) error {
 // eventLine has fixed columns, since lines are written as they come.
 func eventLine(w io.Writer, when, typ, node, subject, message string) error {
 	cell := func(s string) string { return orNone(printable(s)) }
-	_, err := fmt.Fprintf(w, "%-25s   %-12s   %-12s   %-24s   %s\n", cell(when), cell(typ), cell(node), cell(subject), cell(message))
+	_, err := fmt.Fprintf(w, "%-25s   %-13s   %-12s   %-24s   %s\n", cell(when), cell(typ), cell(node), cell(subject), cell(message))
 	return err
 }
 

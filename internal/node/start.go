@@ -227,6 +227,7 @@ func (n *Node) runMembership(ctx context.Context, g *errgroup.Group, p *parts, u
 	p.Watcher.ReclaimAlso(p.Networks.Unclaimed)
 	g.Go(func() error { return p.Watcher.Watch(ctx) })
 	g.Go(func() error { return p.WatchRaft(ctx, p.Agent.Record) })
+	g.Go(func() error { return p.WatchPresence(ctx) })
 }
 
 // runNetwork starts the reconcilers of the host's network, and discovery.

@@ -163,6 +163,7 @@ func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, e
 	failpoint.Hit(failpoint.NodeClaimed)
 	// Committed and applied here: the state holds all that was committed before.
 	n.confirmed.Store(true)
+	n.ObserveRaft() // From here on, a new member is an event.
 	n.contact.heard(0)
 	n.applied(0, nil)
 	for _, r := range results {

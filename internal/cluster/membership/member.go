@@ -34,7 +34,9 @@ type Member struct {
 
 	savedStandby atomic.Pointer[standbyRecord] // the content of standbyFile; nil before it is read
 	outOfRaftBy  atomic.Pointer[string]        // the address of a member that no longer lists this node in Raft; see NoteOutOfRaft
-	raftEvents   raftEventLog
+
+	raftEvents      raftEventLog
+	surveyRequested atomic.Bool // see RequestSurvey
 }
 
 // Hooks are the callbacks from a Member to the packages that build on it. All are required.

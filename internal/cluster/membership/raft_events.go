@@ -19,7 +19,7 @@ const (
 	eventVote   = "vote"
 )
 
-// raftEventInterval is how often the leader and the votes are compared with the previous observation.
+// raftEventInterval is how often the members, the leader and the votes are compared with the previous observation.
 const raftEventInterval = 2 * time.Second
 
 // raftObservation is what this node knows about the leader and the votes at one moment.
@@ -33,12 +33,20 @@ type raftEvent struct{ kind, subject, message string }
 
 // raftEventLog turns successive observations into events.
 type raftEventLog struct {
-	mu     sync.Mutex                          // guards what follows, and keeps the events in order
-	record func(kind, subject, message string) // nil before WatchRaft
-	last   raftObservation
+	mu      sync.Mutex                          // guards what follows, and keeps the events in order
+	record  func(kind, subject, message string) // nil before WatchRaft
+	last    raftObservation
+	members memberLog
 }
 
-// WatchRaft records each change of the leader and of votes, until ctx ends. record must not block.
+// add records events. The caller holds l.mu.
+func (l *raftEventLog) add(events []raftEvent) {
+	for _, e := range events {
+		l.record(e.kind, e.subject, e.message)
+	}
+}
+
+// WatchRaft records each change of the members, the leader and the votes, until ctx ends. record must not block.
 func (n *Member) WatchRaft(ctx context.Context, record func(kind, subject, message string)) error {
 	n.raftEvents.mu.Lock()
 	n.raftEvents.record = record
@@ -61,9 +69,8 @@ func (n *Member) ObserveRaft() {
 	}
 	stats := n.Store.QuickStats()
 	now := raftObservation{leader: stats.Leader, term: stats.Term, members: n.Store.Peers()}
-	for _, e := range now.changesSince(log.last, n.NameOf) {
-		log.record(e.kind, e.subject, e.message)
-	}
+	n.observeMembers()
+	log.add(now.changesSince(log.last, n.NameOf))
 	log.last = now
 }
 

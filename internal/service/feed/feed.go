@@ -42,6 +42,7 @@ func (b *Backend) Events(ctx context.Context, q api.EventQuery, send func(api.Ev
 		return err
 	}
 	p.ObserveRaft()
+	p.RequestSurvey() // The leader relies on this; see membership.Member.WatchPresence.
 	nodes := q.Nodes
 	q.Nodes, q.AllNodes = nil, false
 	if len(nodes) == 0 {
