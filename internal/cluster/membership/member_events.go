@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -28,7 +27,7 @@ const (
 )
 
 const (
-	// surveyInterval is the minimum time between two surveys. It also bounds each call to another node.
+	// surveyInterval is the minimum time between two surveys. It also bounds the calls of requestSurveys.
 	surveyInterval = 4 * time.Second
 	// lostAfter is the number of consecutive surveys that a member must miss to be lost. They span 12 s, which outlasts
 	// the restart of an agent and an election.
@@ -143,7 +142,7 @@ func (n *Member) WatchPresence(ctx context.Context) error {
 			continue
 		}
 		surveysLeft--
-		now := n.survey(ctx, hasLeader)
+		now := n.survey(ctx)
 		if isSettled := n.recordSurvey(now); isSettled && hasLeader {
 			surveysLeft = 0
 		}
@@ -177,43 +176,26 @@ func (s survey) changesLosses(before survey) bool {
 	return false
 }
 
-// survey finds out which members answer. Without a leader nobody knows that about the voters, so it calls them.
-func (n *Member) survey(ctx context.Context, hasLeader bool) survey {
+// survey finds out which members answer. It blocks as long as Presence does.
+func (n *Member) survey(ctx context.Context) survey {
 	others := slices.DeleteFunc(n.allNodes(), func(m ipam.Node) bool { return m.Removed || m.ID == n.id.ID })
 	if len(others) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, surveyInterval)
-	defer cancel()
 	presence, result := n.Presence(ctx), survey{}
-	var calls sync.WaitGroup
-	var mu sync.Mutex // guards called
-	called := survey{}
 	for _, m := range others {
 		result[m.ID] = presence.agentStatus(m)
-		if hasLeader || !n.Votes(m.ID) {
-			continue
-		}
-		calls.Go(func() {
-			status := api.NodeLost
-			if _, err := n.Client(m.ID, m.Address).WhoAmI(ctx); answered(err) {
-				status = api.NodeReady
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			called[m.ID] = status
-		})
 	}
-	calls.Wait()
-	maps.Copy(result, called)
 	return result
 }
 
-// agentStatus is like Status, but returns api.NodeReady only if a server hears the member's agent. Otherwise a node
-// with a stopped agent would seem to return during each election, because its machine answers probes.
+// agentStatus is like Status, but returns api.NodeReady only if the member's agent has answered a server or this node.
+// Otherwise a node with a stopped agent would seem to return during an election, because its machine answers probes.
 func (p Presence) agentStatus(m ipam.Node) string {
 	status := p.Status(m)
-	if status == api.NodeReady && p.Raft[m.ID] == "" && !p.Following.Heard[m.ID] {
+	_, wasCalled := p.Following.silent[m.ID]
+	isAgentKnown := p.Raft[m.ID] != "" || p.Following.Heard[m.ID] || wasCalled
+	if status == api.NodeReady && !isAgentKnown {
 		return api.NodeUnknown
 	}
 	return status
