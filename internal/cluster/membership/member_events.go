@@ -142,7 +142,7 @@ func (n *Member) WatchPresence(ctx context.Context) error {
 			continue
 		}
 		surveysLeft--
-		now := n.survey(ctx)
+		now := n.survey(ctx, hasLeader)
 		if isSettled := n.recordSurvey(now); isSettled && hasLeader {
 			surveysLeft = 0
 		}
@@ -177,25 +177,27 @@ func (s survey) changesLosses(before survey) bool {
 }
 
 // survey finds out which members answer. It blocks as long as Presence does.
-func (n *Member) survey(ctx context.Context) survey {
+func (n *Member) survey(ctx context.Context, hasLeader bool) survey {
 	others := slices.DeleteFunc(n.allNodes(), func(m ipam.Node) bool { return m.Removed || m.ID == n.id.ID })
 	if len(others) == 0 {
 		return nil
 	}
 	presence, result := n.Presence(ctx), survey{}
 	for _, m := range others {
-		result[m.ID] = presence.agentStatus(m)
+		result[m.ID] = presence.agentStatus(m, hasLeader)
 	}
 	return result
 }
 
-// agentStatus is like Status, but returns api.NodeReady only if the member's agent has answered a server or this node.
-// Otherwise a node with a stopped agent would seem to return during an election, because its machine answers probes.
-func (p Presence) agentStatus(m ipam.Node) string {
+// agentStatus is like Status, but returns api.NodeUnknown in two cases that occur without a leader:
+//   - Only the member's machine is known to answer. A stopped agent would otherwise seem to return in each election.
+//   - A follower has no server, and its machine is not known to be down. It may have no server left that it can reach.
+func (p Presence) agentStatus(m ipam.Node, hasLeader bool) string {
 	status := p.Status(m)
 	_, wasCalled := p.Following.silent[m.ID]
 	isAgentKnown := p.Raft[m.ID] != "" || p.Following.Heard[m.ID] || wasCalled
-	if status == api.NodeReady && !isAgentKnown {
+	mayLackServer := !hasLeader && p.Following.shouldFollow(m) && !p.Peers.Of(m.ID).Down()
+	if !isAgentKnown && (status == api.NodeReady || mayLackServer) {
 		return api.NodeUnknown
 	}
 	return status

@@ -73,10 +73,26 @@ func TestLossAndReturnEvents(t *testing.T) {
 	}
 }
 
-func TestLiveMachineIsNoReturn(t *testing.T) {
+func TestAgentStatus(t *testing.T) {
 	t.Parallel()
-	p := Presence{Raft: map[ipam.NodeID]string{"1": ""}, Peers: monitor.Snapshot{"1": {State: monitor.Alive}}}
-	if got := p.agentStatus(ipam.Node{ID: "1"}); got != api.NodeUnknown {
-		t.Errorf("without a leader, a member whose machine answers is %q", got)
+	for _, tt := range []struct {
+		name      string
+		id        ipam.NodeID
+		hasLeader bool
+		machine   monitor.State
+		want      string
+	}{
+		{"a voter of which only the machine answers", "voter", false, monitor.Alive, api.NodeUnknown},
+		{"a follower while the servers are down", "follower", false, monitor.Alive, api.NodeUnknown},
+		{"a dead follower while the servers are down", "follower", false, monitor.Dead, api.NodeLost},
+		{"a follower whose agent is stopped", "follower", true, monitor.Alive, api.NodeLost},
+	} {
+		p := Presence{
+			Raft: map[ipam.NodeID]string{"voter": ""}, Peers: monitor.Snapshot{tt.id: {State: tt.machine}},
+			Following: Following{raft: map[ipam.NodeID]bool{"voter": true}, complete: true},
+		}
+		if got := p.agentStatus(ipam.Node{ID: tt.id}, tt.hasLeader); got != tt.want {
+			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
+		}
 	}
 }
