@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 
@@ -150,4 +151,34 @@ func (p webTab) shows(selector string, want ...string) {
 		}
 		return nil
 	})
+}
+
+// TestWebPageFollowsOtherNode keeps the server's first screen open while a port is blocked, and while a Docker stops
+// whose only container has joined by its label. It logs how long the page takes, as its reader sees it.
+func TestWebPageFollowsOtherNode(t *testing.T) {
+	t.Parallel()
+	const green, red = `document.querySelector(".health summary .chip.ok")`, `document.querySelector(".figure .err")`
+	in := newLab(t)
+	server := in.newNode(nodeOptions{config: webConfig}).atPublic(1)
+	home := in.newNode(nodeOptions{docker: debianDocker}).atSite(in.newSite(10), 12)
+	server.initCluster()
+	home.startAgent()
+	home.joinAt(server, "192.0.2.1")
+	home.docker("run", "-d", "--name", "shop", "--stop-signal", "KILL", "--network", "none", "-l", "stellar.io/network=true", testx.BusyboxName, "httpd", "-f")
+	server.forward("8080", "shop:80")
+	p := openWeb(server)
+	p.Until(quiet, "the page is green", green)
+	after := func(rule, want string) {
+		in.lan.Outside.Run(t, "nft", rule)
+		start := time.Now()
+		p.Until(quiet, "the page follows "+rule, want)
+		t.Logf("%s: %s", rule, time.Since(start).Round(100*time.Millisecond))
+	}
+	after("table inet block { chain f { type filter hook forward priority -9; tcp dport 8080 drop; }; }", red+" && !"+green)
+	p.shows(".problems .err", "port 8080/tcp, firewall")
+	after("delete table inet block", green+" && !"+red)
+
+	home.daemon.stop(syscall.SIGTERM)
+	p.shows(".problems .err", "docker-down on "+home.name)
+	home.daemon.start(home)
 }
