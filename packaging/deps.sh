@@ -117,6 +117,9 @@ fi
 
 [ "$what" = all ] || exit 0
 
+# The latest compose, for its `jobs`.
+./internal/testx/fetch-compose.sh .cache/newcompose 5.8.1
+
 # Debian 13's podman has no CNI.
 ./internal/testx/unpack-debian.sh .cache/podman bookworm podman conmon golang-github-containers-common \
   libassuan0 libdevmapper1.02.1 libgpgme11 libsubid4

@@ -23,7 +23,7 @@ import (
 func (a *app) composeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "compose [FLAG…] COMMAND [ARG…]", Short: "Run a compose project on Stellar networks",
-		Long: "Runs `docker compose` or `nerdctl compose`, with all of its commands and flags, and creates a\n" +
+		Long: "Runs `docker compose` or `nerdctl compose`, with its commands and flags, and creates a\n" +
 			"Stellar network for each network in the file. The file is not modified. A new project uses\n" +
 			"nerdctl if that is installed, and else Docker.\n\n" +
 			"With Docker, `up` connects the networks that exist, which restarts nothing. A new network gets\n" +

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/engine/docker"
 	"stellar.io/stellar/internal/engine/nerdctl"
 )
@@ -44,6 +46,39 @@ func TestYesIsNotPassedToNerdctl(t *testing.T) {
 		}
 		if want := []string{"compose", "--project-name=shop", "up"}; !line.Yes() || !slices.Equal(line.Argv(), want) {
 			t.Errorf("%s: yes is %t and nerdctl gets %q, want true and %q", typed, line.Yes(), line.Argv(), want)
+		}
+	}
+}
+
+// TestComposeRefusesUnknownVerbs gives the engines a program that does not exist, so a verb that is passed on fails otherwise.
+func TestComposeRefusesUnknownVerbs(t *testing.T) {
+	t.Parallel()
+	const absent = "/nonexistent/engine"
+	for _, tt := range []struct {
+		engine      engine.Name
+		typed, hint string
+	}{
+		{engine.Nerdctl, "-f a.yaml scale --no-deps web=2 db=1", "stellar compose -f a.yaml up -d --no-deps --scale web=2 --scale db=1 web db`"},
+		{engine.Nerdctl, "watch", "`stellar compose up`"},
+		{engine.Nerdctl, "dwon", "did you mean down?"},
+		{engine.Docker, "deploy web", "`docker compose`"},
+		{engine.Docker, "deploy web sh --help", "`stellar compose up`"},
+		{engine.Docker, "alpha scale web=2", "`stellar compose up`"},
+		{engine.Docker, "--future-flag value up -d", "`stellar compose up`"},
+		{engine.Docker, "alpha viz", ""},
+		{engine.Docker, "--insecure-registry registry.test ls", ""},
+	} {
+		args := strings.Fields(tt.typed)
+		withDocker, err := docker.NewCompose(&engine.Env{}, absent, args)
+		if err != nil {
+			t.Fatal(err)
+		}
+		engines := map[engine.Name]compose.Engine{engine.Docker: withDocker, engine.Nerdctl: nerdctl.NewCompose(&engine.Env{}, absent, args)}
+		err = engines[tt.engine].Run(t.Context())
+		refusal, isRefused := errors.AsType[*api.Error](err)
+		isRefused = isRefused && refusal.Code == api.CodeInvalid
+		if isRefused != (tt.hint != "") || isRefused && !strings.Contains(refusal.Hint, tt.hint) {
+			t.Errorf("%s with %s: error %#v, want the hint %q", tt.typed, tt.engine, err, tt.hint)
 		}
 	}
 }

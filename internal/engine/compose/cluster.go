@@ -228,7 +228,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 // networksToLeave returns the project's own networks and the networks that it borrows, except c.Keep.
 func (c *Cluster) networksToLeave(existing []api.Network) (networks []api.Network) {
 	// Ignore Select's error: `down` must work even with an invalid compose file.
-	need, _ := c.Plan.Select(c.Plan.Services(nil, false))
+	need, _ := c.Plan.Select(slices.Concat(c.Plan.Services(nil, false), c.Plan.jobs()))
 	for _, have := range existing {
 		shared := slices.ContainsFunc(need.Networks, func(n Network) bool {
 			hasChosenName := n.External || n.Named

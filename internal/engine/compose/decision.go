@@ -70,6 +70,9 @@ func (s *LocalServices) decide() (d decision, err error) {
 		return d, err
 	}
 	named := s.inFile(s.line.Services())
+	if s.line.Verb != "run" { // No other verb accepts a job.
+		named = filter(named, s.plan.isService)
+	}
 	if len(named) < len(s.line.Services()) { // A named service does not exist. Let Docker or nerdctl report it.
 		return decision{services: named}, nil
 	}
@@ -151,15 +154,18 @@ func (s *LocalServices) replacesLocalService(service string) bool {
 func (s *LocalServices) chooseNamed(named []string) (services, skipped []string, err error) {
 	services = slices.Clone(named)
 	for i := 0; i < len(services); i++ {
-		for _, dep := range s.plan.Dependencies(services[i], without(s.plan.Services(nil, false), services)) {
+		for _, dep := range s.plan.Dependencies(services[i], without(s.plan.Services(services, true), services)) {
 			isOwner := dep.Service == s.plan.Owner(services[i])
 			switch verdict := s.verdict(dep.Service); {
 			case s.line.Switch("no-deps") && !isOwner:
-			case verdict == workload.Placed:
+			case verdict == workload.Placed, s.plan.IsJob(dep.Service):
 				services = append(services, dep.Service)
 			case verdict == workload.Adopted && isOwner,
 				verdict == workload.Adopted && s.mayAdoptUnasked(dep.Service):
 				services = append(services, dep.Service)
+			case isOwner && s.plan.IsJob(services[i]):
+				return nil, nil, api.Errorf(api.CodeConflict, "job %s shares the network of %s, which is on %s", services[i], dep.Service, s.homeOf(dep.Service)).
+					WithHint("type the command there, in the project's folder")
 			case isOwner:
 				return nil, nil, api.Errorf(api.CodeConflict, "service %s shares the network of %s, which is on %s", services[i], dep.Service, s.homeOf(dep.Service)).
 					WithHint(fmt.Sprintf("start it there, or start both here: `%s %s %s`", s.upCommand(), dep.Service, services[i]))
@@ -193,7 +199,7 @@ func (s *LocalServices) mayAdoptUnasked(service string) bool {
 // note.
 func (s *LocalServices) explainSkipped(d *decision, skipped []string) {
 	var unplaced []string
-	for _, name := range filter(skipped, s.whole.Has) {
+	for _, name := range filter(skipped, s.whole.isService) {
 		switch former := s.formerName(name); {
 		case s.has(name):
 			d.note("The enabled profiles do not select %s, which is on this machine. To take it off, type: stellar compose down %[1]s", name)
@@ -223,7 +229,7 @@ const separateDataWarning = "service %s keeps its data on %s; this copy starts w
 // place fills in d.change to assign the selected services to this machine. If a service already belongs to another
 // machine, place adds a note or warning for the user.
 func (s *LocalServices) place(d *decision, named []string) {
-	placed := d.services
+	placed := filter(d.services, s.plan.isService)
 	if run := s.line.OneOff(); run != nil {
 		placed, named = without(placed, []string{run.Service}), nil
 	}

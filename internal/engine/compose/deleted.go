@@ -80,7 +80,7 @@ func (c *Cluster) UpWithoutServices(ctx context.Context, cl *client.Client) erro
 //   - The service still has a container here, or is still assigned to this machine.
 func (c *Cluster) RemoveDeleted(ctx context.Context) (bool, error) {
 	named := c.Line.Args
-	if len(named) == 0 || slices.ContainsFunc(named, c.Plan.Has) {
+	if len(named) == 0 || slices.ContainsFunc(named, c.Plan.isService) {
 		return false, nil
 	}
 	existing, err := c.Services(ctx)

@@ -10,7 +10,6 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/base/workload"
 	"stellar.io/stellar/internal/project"
 )
 
@@ -18,8 +17,10 @@ import (
 // machines. The warning names the affected services and suggests a fix.
 
 // fileHazards returns sorted warnings about compose settings that do not work across machines: shared data,
-// volumes_from, shared namespaces and fixed addresses. It checks the local services against those on other machines.
+// volumes_from, shared namespaces and fixed addresses. It checks the local services, and the jobs that are scheduled
+// beside them, against the services on other machines.
 func (s *LocalServices) fileHazards(local []string) []string {
+	local = union(local, without(s.jobsBeside(local), s.Unscheduled()))
 	local, remote := filter(local, s.whole.Has), filter(s.whole.Services(nil, false), s.OnlyElsewhere)
 	// `compose run SERVICE` starts a container here even if SERVICE belongs to another machine. Such a service is in
 	// both lists, so treat it as local only.
@@ -77,19 +78,9 @@ func (s *LocalServices) located(service string) string {
 }
 
 func (s *LocalServices) sharedData(here, there string) (hazards []string) {
-	for _, a := range s.whole.dataMounts(here) {
-		for _, b := range s.whole.dataMounts(there) {
-			inner, outer := a, b
-			if len(a.source) < len(b.source) {
-				inner, outer = b, a
-			}
-			overlap := outer.source != "" && workload.IsWithin(inner.source, outer.source)
-			written := a.writable || b.writable
-			if overlap && written && !inner.networked {
-				hazards = append(hazards, fmt.Sprintf("%s and %s share the %s, but each machine has its own copy; run both services on one machine, keep the files on a file server, or mount them with :ro if neither service writes to them",
-					s.located(here), s.located(there), inner.title))
-			}
-		}
+	for _, mount := range s.whole.sharedMounts(here, there) {
+		hazards = append(hazards, fmt.Sprintf("%s and %s share the %s, but each machine has its own copy; run both services on one machine, keep the files on a file server, or mount them with :ro if neither service writes to them",
+			s.located(here), s.located(there), mount.title))
 	}
 	return hazards
 }

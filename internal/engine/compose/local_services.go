@@ -37,7 +37,7 @@ func newLocalServices(plan *Plan, line *Line, all []api.Placement) *LocalService
 	s := &LocalServices{plan: plan, whole: plan, enabled: plan.Services(nil, false), line: line, all: all}
 	// The error from Select is ignored, because it may concern a service that the command does not start. A later step
 	// reports the relevant errors.
-	need, _ := plan.Select(s.enabled)
+	need, _ := plan.Select(s.networkUsers())
 	command := project.Command{Join: line.Switch("join"), OwnNetworks: s.hasOwnNetworks()}
 	for _, n := range need.Networks {
 		command.Networks = append(command.Networks, n.Name)
@@ -58,8 +58,13 @@ func LocalServicesOf(plan *Plan, all []api.Placement) *LocalServices {
 	return newLocalServices(plan, &Line{}, all)
 }
 
+// networkUsers returns the services, and the jobs that the command may run or schedule.
+func (s *LocalServices) networkUsers() []string {
+	return union(s.plan.Services(nil, false), s.plan.Services(s.line.Services(), true), s.plan.scheduledJobs())
+}
+
 func (s *LocalServices) hasOwnNetworks() bool {
-	need, _ := s.plan.Select(s.plan.Services(nil, false))
+	need, _ := s.plan.Select(s.networkUsers())
 	return slices.ContainsFunc(need.Networks, func(n Network) bool { return !n.External })
 }
 
@@ -88,9 +93,11 @@ func (s *LocalServices) peersUnknown() bool {
 	return s.offline || slices.ContainsFunc(s.project.Peers(), listsNoServices)
 }
 
-// isDeleted reports whether a service is absent from the compose file. It returns false unless all profiles were
-// loaded.
-func (s *LocalServices) isDeleted(service string) bool { return s.wholeKnown && !s.whole.Has(service) }
+// isDeleted reports whether a service is absent from the compose file, or has become a job. It returns false unless
+// all profiles were loaded.
+func (s *LocalServices) isDeleted(service string) bool {
+	return s.wholeKnown && !s.whole.isService(service)
+}
 
 // Here returns this machine's services, including the services that the current command has added.
 func (s *LocalServices) Here() []string { return s.own.Services }
@@ -113,7 +120,7 @@ func (s *LocalServices) elsewhere() string {
 	for _, p := range s.project.Peers() {
 		services := p.Services
 		// Omit the services that were deleted from the compose file.
-		if known := filter(services, s.whole.Has); len(known) > 0 && s.wholeKnown {
+		if known := filter(services, s.whole.isService); len(known) > 0 && s.wholeKnown {
 			services = known
 		}
 		parts = append(parts, cmp.Or(strings.Join(services, ", "), "stopped services")+" on "+p.Node)

@@ -9,20 +9,23 @@ import (
 	"strings"
 )
 
-// WriteServices writes the `services` section of an override. linesOf returns the YAML lines for each service. A
-// service without lines is omitted, so that the override stays valid if the user deletes that service from the compose
+// WriteServices writes the sections `services` and `jobs` of an override. linesOf returns the YAML lines for each entry.
+// An entry without lines is omitted, so that the override stays valid if the user deletes that entry from the compose
 // file.
 func (p *Plan) WriteServices(b *bytes.Buffer, linesOf func(*Service) []string) {
-	heading := "services:\n"
-	for _, name := range slices.Sorted(maps.Keys(p.services)) {
-		if lines := linesOf(p.services[name]); len(lines) > 0 {
-			fmt.Fprintf(b, "%s  %s:\n    %s\n", heading, Key(name), strings.Join(lines, "\n    "))
-			heading = ""
+	section := func(heading string, names []string) (isEmpty bool) {
+		for _, name := range names {
+			if lines := linesOf(p.services[name]); len(lines) > 0 {
+				fmt.Fprintf(b, "%s  %s:\n    %s\n", heading, Key(name), strings.Join(lines, "\n    "))
+				heading = ""
+			}
 		}
+		return heading != ""
 	}
-	if heading != "" {
+	if isEmpty := section("services:\n", p.Services(nil, false)); isEmpty {
 		b.WriteString("services: {}\n")
 	}
+	section("jobs:\n", p.jobs())
 }
 
 // LabelLines returns the YAML lines of a `labels` section, or nil if labels is empty.

@@ -18,7 +18,7 @@ import (
 // project. The Select method reports the errors instead.
 type Plan struct {
 	Project  string
-	services map[string]*Service
+	services map[string]*Service // the services and the jobs, whose names compose keeps distinct
 	volumes  map[string]SourceConfig
 	run      *OneOff
 }
@@ -26,36 +26,43 @@ type Plan struct {
 // NewPlan translates a compose project into a Plan. `run` is nil unless the command is `compose run`.
 //
 // Two callbacks apply the engine-specific settings. The `network` callback is called for each network that the project
-// creates, and may be nil. The `service` callback is called for each service.
+// creates, and may be nil. The `service` callback is called for each service and job.
 func NewPlan(p *Project, run *OneOff, network func(*Network, NetworkConfig), service func(*Service)) *Plan {
 	plan := &Plan{Project: p.Name, services: map[string]*Service{}, volumes: p.Volumes, run: run}
 	networks := planNetworks(p, network)
-	for name, config := range p.Services {
-		s := &Service{Name: name, Config: config, Labels: map[string]string{}, findings: findings{subject: "service " + name}, declared: networks}
+	add := func(kind, name string, config ServiceConfig) {
+		s := &Service{Name: name, Config: config, Job: kind == "job", Labels: map[string]string{}, declared: networks}
+		s.subject = kind + " " + name
 		plan.services[name] = s
 		if run != nil && run.Service == name {
 			s.Run = run
 		}
 		service(s)
 		if len(s.Networks) == 0 {
-			continue
+			return
 		}
 		if s.Run != nil && !s.Run.UseAliases {
 			s.hideFromPeers()
 		}
 		s.checkLabels()
 	}
+	for name, config := range p.Services {
+		add("service", name, config)
+	}
+	for name, config := range p.Jobs {
+		add("job", name, config)
+	}
 	return plan
 }
 
 // Services expands names into a sorted list of services:
-//   - If no names are given, all services are returned.
+//   - If no names are given, all services are returned, and no job.
 //   - Unknown names are dropped.
 //   - If deps is true, direct and indirect dependencies are added.
 //   - A service with `network_mode: service:X` always brings in X.
 func (p *Plan) Services(names []string, deps bool) []string {
 	if len(names) == 0 {
-		return slices.Sorted(maps.Keys(p.services))
+		return filter(slices.Sorted(maps.Keys(p.services)), p.isService)
 	}
 	found := map[string]bool{}
 	for queue := slices.Clone(names); len(queue) > 0; queue = queue[1:] {
@@ -154,7 +161,7 @@ func (p *Plan) ServiceOf(container string) string {
 	return ""
 }
 
-// Has reports whether the service exists and its profile is enabled.
+// Has reports whether the service or job exists and its profile is enabled.
 func (p *Plan) Has(service string) bool { return p.services[service] != nil }
 
 // Owner returns X for a service with `network_mode: service:X` or an equivalent setting. It returns "" if the service
@@ -185,7 +192,7 @@ func (p *Plan) Dependencies(service string, among []string) (list []Dependency) 
 func (p *Plan) Dependents(services []string, match func(service string, d Dependency) bool) []string {
 	found := slices.Clone(services)
 	for i := 0; i < len(found); i++ {
-		for name := range p.services {
+		for _, name := range p.Services(nil, false) {
 			if d := p.Dependencies(name, found[i:i+1]); len(d) > 0 && match(name, d[0]) && !slices.Contains(found, name) {
 				found = append(found, name)
 			}

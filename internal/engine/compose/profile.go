@@ -90,7 +90,7 @@ func (s *LocalServices) upCommand() string {
 // That is fine if the machine has no services from the compose file. If it has some, COMPOSE_PROFILES is probably
 // missing or wrong, so requireLocalProfile returns an error.
 func (s *LocalServices) requireLocalProfile() error {
-	local := filter(s.own.Services, s.whole.Has)
+	local := filter(s.own.Services, s.whole.isService)
 	if len(local) == 0 {
 		return nil
 	}

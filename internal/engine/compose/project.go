@@ -25,6 +25,7 @@ import (
 type Project struct {
 	Name     string                   `yaml:"name"`
 	Services map[string]ServiceConfig `yaml:"services"`
+	Jobs     map[string]ServiceConfig `yaml:"jobs"`
 	Networks map[string]NetworkConfig `yaml:"networks"`
 	Volumes  map[string]SourceConfig  `yaml:"volumes"`
 	Secrets  map[string]SourceConfig  `yaml:"secrets"`
@@ -34,7 +35,7 @@ type Project struct {
 	Profiles string `yaml:"x-stellar-profiles"`
 }
 
-// ServiceConfig is an entry of `services`.
+// ServiceConfig is an entry of `services` or `jobs`.
 type ServiceConfig struct {
 	Image         string                    `yaml:"image"`
 	Command       []string                  `yaml:"command"`
@@ -61,6 +62,7 @@ type ServiceConfig struct {
 	Restart       string                    `yaml:"restart"`
 	TTY           bool                      `yaml:"tty"`
 	StdinOpen     bool                      `yaml:"stdin_open"`
+	Triggers      Triggers                  `yaml:"triggers"`
 	Deploy        struct {
 		Replicas      *int `yaml:"replicas"`
 		RestartPolicy *struct {

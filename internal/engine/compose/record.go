@@ -131,6 +131,7 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	}
 	c.before = s.project
 	s.own.Services, s.own.Named = union(s.own.Services, d.change.Add), union(s.own.Named, d.change.Named)
+	s.explainSchedules(&d)
 	source := c.Source()
 	// With nerdctl, forget the compose files of any earlier Docker run, so that `stellar check` stops checking them.
 	if c.Namespace != dockerstate.Namespace {
@@ -193,6 +194,7 @@ func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []stri
 	if len(change.Add)+len(change.Remove) == 0 && !recordsJoin {
 		return
 	}
+	jobs := c.Local.jobsBeside(change.Remove) // `down SERVICE` removes no job from dockerd.
 	err := c.save(ctx, cl, change)
 	switch list := strings.Join(change.Remove, ", "); {
 	case list == "":
@@ -202,6 +204,10 @@ func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []stri
 		c.Local.own.Services = slices.DeleteFunc(slices.Clone(own.Services), func(name string) bool { return slices.Contains(services, name) })
 		c.Local.own.Removed = union(own.Removed, change.Remove)
 		c.Env.Say("This machine no longer has %s.", list)
+		for _, job := range jobs {
+			c.Env.Warn("the job %s stays scheduled here; once %s runs on another machine, type `stellar compose down` and `stellar compose up -d` here",
+				job, c.Local.whole.anchorOf(job))
+		}
 	}
 }
 

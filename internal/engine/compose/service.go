@@ -13,10 +13,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Service is a compose service, together with the settings that Stellar's override applies to it.
+// Service is a compose service or job, together with the settings that Stellar's override applies to it.
 type Service struct {
 	Name   string
 	Config ServiceConfig
+	Job    bool    // it is an entry of `jobs`; see job.go
 	Run    *OneOff // set only if this service is the target of `compose run`
 
 	Mode     string     // the network_mode that replaces the engine's networks; "" for no change

@@ -48,6 +48,25 @@ func (p *Plan) dataMounts(service string) (mounts []dataMount) {
 	return mounts
 }
 
+// sharedMounts returns the mounts through which two services share data that exists on only one machine, and that one of
+// them may write to. If one directory contains the other, the result has the inner directory.
+func (p *Plan) sharedMounts(first, second string) (shared []dataMount) {
+	for _, a := range p.dataMounts(first) {
+		for _, b := range p.dataMounts(second) {
+			inner, outer := a, b
+			if len(a.source) < len(b.source) {
+				inner, outer = b, a
+			}
+			overlap := outer.source != "" && workload.IsWithin(inner.source, outer.source)
+			written := a.writable || b.writable
+			if overlap && written && !inner.networked {
+				shared = append(shared, inner)
+			}
+		}
+	}
+	return shared
+}
+
 // hasVolume reports whether a service has a mount that keeps data.
 func (p *Plan) hasVolume(service string) bool {
 	return slices.ContainsFunc(p.dataMounts(service), func(m dataMount) bool { return m.writable })

@@ -189,6 +189,40 @@ func overrideDefect(path string, project *compose.Project, local *compose.LocalS
 			return "it has the service " + name + ", which has left the compose file"
 		}
 	}
+	return cmp.Or(dependencyDefect(project.Services, saved.Services, disables), dependencyDefect(project.Jobs, saved.Jobs, disables),
+		jobDefect(project, &saved, local))
+}
+
+// dependencyDefect finds a required dependency on a disabled service, with which compose cannot load the project. inFile
+// and saved are the same section of the compose file and of the override.
+func dependencyDefect(inFile, saved map[string]compose.ServiceConfig, disables func(service string) bool) string {
+	for _, name := range slices.Sorted(maps.Keys(inFile)) {
+		if disables(name) || len(inFile[name].Profiles) > 0 {
+			continue
+		}
+		for _, on := range slices.Sorted(maps.Keys(inFile[name].DependsOn)) {
+			if _, isOverridden := saved[name].DependsOn[on]; disables(on) && inFile[name].DependsOn[on].Required && !isOverridden {
+				return "it disables " + on + ", on which " + name + " depends"
+			}
+		}
+	}
+	return ""
+}
+
+// jobDefect is the part of overrideDefect that concerns jobs.
+func jobDefect(project, saved *compose.Project, local *compose.LocalServices) string {
+	for _, name := range slices.Sorted(maps.Keys(saved.Jobs)) {
+		if _, inFile := project.Jobs[name]; !inFile {
+			return "it has the job " + name + ", which has left the compose file"
+		}
+	}
+	// An override that disables no service may leave the selection to the profiles.
+	disablesAny := slices.ContainsFunc(slices.Collect(maps.Values(saved.Services)), func(s compose.ServiceConfig) bool { return len(s.Profiles) > 0 })
+	for _, name := range local.Unscheduled() {
+		if disablesAny && saved.Jobs[name].Triggers.Manual == nil {
+			return "it does not disable the schedule of " + name + ", which does not belong on this machine"
+		}
+	}
 	return ""
 }
 

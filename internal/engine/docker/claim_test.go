@@ -35,7 +35,7 @@ func (a *racedAgent) ChangePlacement(_ context.Context, change api.PlacementChan
 
 // TestLoserOfRaceWithdrawsClaim runs `up --join app` while another machine claims app's dependency.
 func TestLoserOfRaceWithdrawsClaim(t *testing.T) {
-	c, _ := joinCase{args: "up --join app", service: "depends_on: {db: {required: true}}"}.prepare(t)
+	c, _ := joinCase{args: "up --join app", lacksContainer: true, service: "depends_on: {db: {required: true}}"}.prepare(t)
 	agent := &racedAgent{joiningAgent: joiningAgent{Backend: apitest.New(nil), changes: make(chan string, 8)}}
 	cl, err := client.New(serveShop(t, agent, agent.Backend))
 	if err != nil {

@@ -1,13 +1,14 @@
 package docker
 
 import (
+	"slices"
 	"strings"
 
 	"stellar.io/stellar/internal/engine/compose"
 )
 
 // projectFlags lists the global flags of `docker compose` that take a value, in the syntax of compose.FlagTable.
-const projectFlags = "file/f= project-name/p= profile= env-file= project-directory= workdir= ansi= progress= parallel="
+const projectFlags = "file/f= project-name/p= profile= env-file= project-directory= workdir= ansi= progress= parallel= insecure-registry="
 
 // verbFlags lists the flags of each compose subcommand that Stellar parses. A boolean flag needs an entry only if
 // Stellar reads it.
@@ -20,6 +21,17 @@ var verbFlags = map[string]string{
 		"user/u= volume/v= workdir/w=",
 	compose.OverrideVerb: "output/o=",
 }
+
+// serviceVerbs are the compose verbs that act on services without creating containers.
+var serviceVerbs = strings.Fields("attach build events exec images kill logs pause port ps pull push restart rm start stats stop top unpause wait")
+
+// knownVerbs lists the verbs that Stellar handles, and then those that it passes on because they create no container of
+// the project. It covers Docker Compose 2.26 to 5.8.
+var knownVerbs = slices.Concat(serviceVerbs, []string{"create", "down", "run", "scale", "up", "watch", compose.OverrideVerb},
+	strings.Fields("alpha bridge commit config convert cp export help ls publish version volumes"))
+
+// alphaVerbs are the experimental verbs that create no container. `scale` and `watch` began as verbs of `alpha`.
+var alphaVerbs = []string{"generate", "publish", "viz"}
 
 // command is a parsed command line of `docker compose`. Stellar's own flags are removed. All other arguments are kept
 // as typed, so that Docker also receives the flags that Stellar does not know.
@@ -56,6 +68,14 @@ func parseCommand(args []string) (*command, error) {
 		}
 	}
 	return c, nil
+}
+
+// isKnown reports whether Stellar knows which containers the verb creates.
+func (c *command) isKnown() bool {
+	if c.Verb == "alpha" && len(c.Args) > 0 {
+		return slices.Contains(alphaVerbs, c.Args[0])
+	}
+	return slices.Contains(knownVerbs, c.Verb)
 }
 
 // Argv returns Docker's arguments.

@@ -59,7 +59,7 @@ func NewCompose(env *engine.Env, path string, args []string) (*Compose, error) {
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "%w", err).WithHint("`stellar compose COMMAND --help` lists the flags")
 	}
-	return &Compose{env: env, path: path, line: line, typed: typedCommand(line.Line), alone: true}, nil
+	return &Compose{env: env, path: path, line: line, typed: line.Prefix(), alone: true}, nil
 }
 
 // Line implements compose.Engine.
@@ -77,6 +77,8 @@ func (c *Compose) HasProject(ctx context.Context, name string) (bool, error) {
 // Run implements compose.Engine.
 func (c *Compose) Run(ctx context.Context) error {
 	switch {
+	case !c.line.isKnown():
+		return c.line.RefuseVerb(engine.Docker, knownVerbs)
 	case c.line.Switch("help") && c.line.Creates():
 		// A write error is ignored, so that Docker still runs and prints its own help.
 		_, _ = fmt.Fprintf(c.env.Stdout, "Stellar's flags:\n%s\n", compose.OwnFlagsHelp)
@@ -121,13 +123,6 @@ func (c *Compose) docker(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// labelValues runs a Docker list command, such as `ps --all`. It returns each listed object's value for the given
-// label.
-func (c *Compose) labelValues(ctx context.Context, label string, list ...string) ([]string, error) {
-	out, err := c.docker(ctx, append(list, "--filter", "label="+label, "--format", `{{.Label "`+label+`"}}`)...)
-	return strings.Fields(out), err
-}
-
 // ProjectName returns the project's name, or "" if Docker cannot read the files.
 func (c *Compose) ProjectName(ctx context.Context) string {
 	if name := cmp.Or(c.line.Value("project-name"), c.env.Getenv("COMPOSE_PROJECT_NAME")); name != "" {
@@ -148,6 +143,17 @@ func (c *Compose) ProjectName(ctx context.Context) string {
 
 // config runs `docker compose` with args, which must be a `config` command, and parses the printed project.
 func (c *Compose) config(ctx context.Context, args ...string) (*compose.Project, error) {
+	project, err := c.readConfig(ctx, args)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.addJobNetworks(ctx, project, args); err != nil {
+		return nil, err
+	}
+	return project, nil
+}
+
+func (c *Compose) readConfig(ctx context.Context, args []string) (*compose.Project, error) {
 	out, err := c.docker(ctx, c.line.With(args...)...)
 	if err != nil {
 		return nil, err
@@ -161,13 +167,17 @@ func parseProject(config []byte) (*compose.Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	var untyped struct{ Services map[string]map[string]any }
+	var untyped struct{ Services, Jobs map[string]map[string]any }
 	if err := yaml.Unmarshal(config, &untyped); err != nil {
 		return nil, fmt.Errorf("read the output of compose config: %w", err)
 	}
 	for name, s := range project.Services {
 		s.Keys = untyped.Services[name]
 		project.Services[name] = s
+	}
+	for name, job := range project.Jobs {
+		job.Keys = untyped.Jobs[name]
+		project.Jobs[name] = job
 	}
 	for key, n := range project.Networks {
 		n.Name = unescape(n.Name)
@@ -237,10 +247,12 @@ func (c *Compose) load(ctx context.Context) (err error) {
 		c.project, err = c.config(ctx, args...)
 	}
 	c.loadedBy = args
-	if err == nil {
-		c.plan = newPlan(c.project, c.line.OneOff())
+	if err != nil {
+		return err
 	}
-	return err
+	c.loadDisabledJob(ctx)
+	c.plan = newPlan(c.project, c.line.OneOff())
+	return nil
 }
 
 // allProfiles holds the compose arguments that print the project with all profiles enabled. Stellar needs this output

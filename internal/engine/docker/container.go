@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"stellar.io/stellar/internal/engine"
@@ -32,7 +33,8 @@ func projectContainers(ctx context.Context, docker, project string) ([]container
 	if err != nil {
 		return nil, err
 	}
-	return inspectContainers(ctx, docker, strings.Fields(string(out)))
+	list, err := inspectContainers(ctx, docker, strings.Fields(string(out)))
+	return slices.DeleteFunc(list, func(c container) bool { return dockerstate.IsOneOff(c.Config.Labels) }), err
 }
 
 // inspectContainers inspects containers by their IDs or names.

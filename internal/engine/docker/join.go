@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -140,7 +141,8 @@ func (c *Compose) planConnection(ctx context.Context, cl *client.Client, j *join
 
 // isLabelledFor reports whether the compose file attaches a service to a Stellar network by the label stellar.io/network.
 func (c *Compose) isLabelledFor(service, network string) bool {
-	return slices.Contains(strings.Split(c.project.Services[service].Labels[labels.Network], ","), network)
+	label := cmp.Or(c.project.Services[service].Labels[labels.Network], c.project.Jobs[service].Labels[labels.Network])
+	return slices.Contains(strings.Split(label, ","), network)
 }
 
 // refuseChangedInternal returns an error if a network's `internal` setting differs between the compose file and Docker.

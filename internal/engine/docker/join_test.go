@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -85,6 +86,7 @@ type joinCase struct {
 	state            api.DockerNetworkState
 	others           []api.DockerContainer
 	hasUncertainMAC  bool
+	lacksContainer   bool  // Docker lists no container of app.
 	hasDataElsewhere bool  // The project is split, and app has its data on the other machine.
 	clusterRefusal   error // the cluster's answer to a request for the project's networks
 	refusal, answer  error // the agent's answer to a connection, and the user's answer to a question
@@ -103,7 +105,7 @@ func (tt joinCase) prepare(t *testing.T) (*Compose, *strings.Builder) {
 case "$*" in
 'network ls'*) echo '1|false|shop|` + tt.managedFor + `|shop_default' ;;
 'network inspect'*) echo '` + cmp.Or(tt.inspected, "{}") + `' ;;
-ps*--quiet*) echo 1 ;;
+ps*--quiet*) ` + strconv.FormatBool(tt.lacksContainer) + ` || echo 1 ;;
 'container inspect'*) echo '[{"Name": "/shop-app-1", "Config": {"Labels": {` + labels + `}}}]' ;;
 compose*config*) cat compose.yaml ;;
 esac`
@@ -199,7 +201,7 @@ func TestRefusalPrecedesQuestion(t *testing.T) {
 			args: "up app", hasDataElsewhere: true, service: "network_mode: none", answer: errors.New("no"), question: secondCopy, message: "error: no",
 		},
 		"copy and restart, accepted": {
-			args: "up app", hasDataElsewhere: true, managedFor: "shop-default", question: secondCopy + ", and restart shop-app-1", changes: "record convert",
+			args: "up app", hasDataElsewhere: true, lacksContainer: true, managedFor: "shop-default", question: secondCopy + ", and restart shop-app-1", changes: "record convert",
 		},
 	} {
 		t.Run(name, tt.run)
@@ -242,7 +244,7 @@ func TestNetworkNameWithDollarSign(t *testing.T) {
 		t.Fatal(err)
 	}
 	need, err := newPlan(project, nil).Select([]string{"app"})
-	text := string(override(project, nil, map[string]string{"a$b": "a-b"}, selection(false, nil)))
+	text := string(override(project, nil, map[string]string{"a$b": "a-b"}, selection{}.lines))
 	if err != nil || need.Networks[0].Source != "a$b" || !strings.Contains(text, `name: "a$$b"`) {
 		t.Errorf("the project needs %+v (%v), and has the override:\n%s", need.Networks, err, text)
 	}

@@ -13,9 +13,6 @@ import (
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 )
 
-// serviceVerbs are the compose verbs that act on services without creating containers.
-var serviceVerbs = strings.Fields("attach build events exec images kill logs pause port ps pull push restart rm start stats stop top unpause wait")
-
 // locate works out which services belong to which machine, and stores the answer in c.cluster. It takes the results of
 // compose.Placements:
 //   - all: the services recorded for each machine.
@@ -25,15 +22,17 @@ func (c *Compose) locate(ctx context.Context, all []api.Placement, offline bool,
 	if unreadable != nil && c.savedDisablesServices() && c.line.Creates() {
 		return api.Errorf(api.CodeUnreachable, "the agent does not answer, and this machine's services cannot be read: %w", unreadable).WithHint("repeat the command with sudo")
 	}
-	ps := []string{"ps", "--filter", compose.ProjectFilter(c.plan.Project)}
 	c.cluster = &compose.Cluster{
 		Env: c.env, Plan: c.plan, Line: c.line.Line, Namespace: dockerstate.Namespace,
 		Containers: func(ctx context.Context) ([]string, error) {
-			out, err := c.docker(ctx, append(ps, "--quiet", "--no-trunc")...)
+			out, err := c.docker(ctx, "ps", "--filter", compose.ProjectFilter(c.plan.Project), "--quiet", "--no-trunc")
 			return strings.Fields(out), err
 		},
-		Services: func(ctx context.Context) ([]string, error) {
-			services, err := c.labelValues(ctx, "com.docker.compose.service", append(ps, "--all", "--filter", "label=com.docker.compose.oneoff=False")...)
+		Services: func(ctx context.Context) (services []string, err error) {
+			containers, err := projectContainers(ctx, c.path, c.plan.Project)
+			for _, k := range containers {
+				services = append(services, k.service())
+			}
 			return services, cmp.Or(ctx.Err(), engine.PassOn(err, c.env.Stderr))
 		},
 		Remove: c.removeServices, ReadWhole: c.planWhole,
@@ -108,7 +107,7 @@ func (c *Compose) runOnLocalServices(ctx context.Context) error {
 	}
 	if local := c.cluster.Local; local.Split() && slices.Contains([]string{"build", "pull", "push", "start", "restart"}, c.line.Verb) {
 		here := slices.Concat(local.Here(), c.line.Services())
-		if err := c.addOverride(override(c.project, nil, nil, selection(true, here))); err != nil || !slices.ContainsFunc(here, c.plan.Has) {
+		if err := c.addOverride(override(c.project, nil, nil, c.selectionOf(c.project, here).lines)); err != nil || !slices.ContainsFunc(here, c.plan.Has) {
 			return err
 		}
 	}

@@ -32,7 +32,8 @@ func specFor(p *compose.Project, n compose.Network) api.DockerNetworkSpec {
 		spec.Labels, spec.Options = map[string]string{composeNetworkLabel: n.Key}, unescapeValues(c.DriverOpts)
 		maps.Copy(spec.Labels, unescapeValues(c.Labels))
 	}
-	fixed := slices.ContainsFunc(slices.Collect(maps.Values(p.Services)), func(s compose.ServiceConfig) bool { return s.Networks[n.Key].IPv4Address != "" })
+	servicesAndJobs := slices.AppendSeq(slices.Collect(maps.Values(p.Services)), maps.Values(p.Jobs))
+	fixed := slices.ContainsFunc(servicesAndJobs, func(s compose.ServiceConfig) bool { return s.Networks[n.Key].IPv4Address != "" })
 	hasCustomIPAMDriver := c.IPAM.Driver != "" && c.IPAM.Driver != "default"
 	disablesIPv4 := c.EnableIPv4 != nil && !*c.EnableIPv4
 	switch {

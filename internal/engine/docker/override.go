@@ -62,26 +62,42 @@ func (c *Compose) up(ctx context.Context) error {
 	if c.line.Switch("dry-run") {
 		project = c.withoutAbsentNetworks(project)
 	}
-	// Disable the services that this machine does not run, in two cases:
-	//   - The project spans several machines.
-	//   - An external network is missing. Compose fails if any enabled service uses that network, even a service that
-	//     is not meant to run here.
-	here := slices.Concat(local.Here(), services)
-	if err := c.addOverride(override(project, c.line.OneOff(), c.managed, selection(local.Split() || c.lacksExternal(project), here))); err != nil {
+	sel := c.selectionForUp(project, services)
+	if err := c.addOverride(override(project, c.line.OneOff(), c.managed, sel.lines)); err != nil {
 		return err
 	}
 	if local.Split() {
-		if len(services) == 0 && len(c.line.Args) == 0 {
+		if len(services) == 0 && len(c.line.Args) == 0 && len(local.Scheduled()) == 0 {
 			return c.cluster.UpWithoutServices(ctx, cl)
 		}
-		if err := c.restrictToLocalServices(ctx, services, here); err != nil {
+		if err := c.restrictToLocalServices(ctx, services, sel.here); err != nil {
 			return engine.PassOn(err, c.env.Stderr)
 		}
+	}
+	if err := c.keepJobResources(); err != nil {
+		return err
 	}
 	if err := c.cluster.AwaitDependencies(ctx, cl, services, c.startFirst); err != nil {
 		return err
 	}
 	return c.runUp(ctx, cl, detached, offline)
+}
+
+// selectionForUp returns the selection for a command that starts the given services. It disables services in three cases:
+//   - The project spans several machines.
+//   - An external network is missing. Compose fails if any enabled service uses that network, even a service that is not
+//     meant to run here.
+//   - The command runs a job. Compose would create the networks of all enabled services, as plain Docker networks.
+func (c *Compose) selectionForUp(project *compose.Project, services []string) selection {
+	local := c.cluster.Local
+	sel := c.selectionOf(project, slices.Concat(local.Here(), services))
+	sel.running = c.neededByJob()
+	if sel.running == nil {
+		sel.restricted = local.Split() || c.lacksExternal(project)
+		return sel
+	}
+	sel.here = slices.DeleteFunc(sel.here, func(name string) bool { return !slices.Contains(sel.running, name) })
+	return sel
 }
 
 // lacksExternal reports whether Docker lacks an external network of the project.

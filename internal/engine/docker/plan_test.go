@@ -71,7 +71,7 @@ func TestPlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	managed := map[string]string{"shop_front": "shop-front"}
-	if d := cmp.Diff(dockerOverride, string(override(project, nil, managed, selection(false, nil)))); d != "" {
+	if d := cmp.Diff(dockerOverride, string(override(project, nil, managed, selection{}.lines))); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	plan := newPlan(project, nil)
@@ -89,7 +89,7 @@ func TestPlan(t *testing.T) {
 	if d := cmp.Diff(map[string]string{"back": "the compose file sets its subnet", "front": "", "lan": "it has the driver macvlan"}, obstacles); d != "" {
 		t.Errorf("obstacles (-want +got):\n%s", d)
 	}
-	oneOff := string(override(project, &compose.OneOff{Service: "web"}, managed, selection(false, nil)))
+	oneOff := string(override(project, &compose.OneOff{Service: "web"}, managed, selection{}.lines))
 	if !strings.Contains(oneOff, `"stellar.io/publish": ""`) || !strings.Contains(oneOff, `"stellar.io/service": "web-run"`) || strings.Contains(oneOff, `"app"`) {
 		t.Errorf("for a one-off container of web:\n%s", oneOff)
 	}

@@ -112,13 +112,16 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 	if c.leavesSelectionToProfiles() {
 		return c.labelsOverride(project)
 	}
+	if !c.mustRestrictServices(project) {
+		return override(project, nil, c.managed, selection{}.lines)
+	}
 	here := slices.Clone(c.cluster.Local.Here())
 	for name, s := range project.Services {
 		if len(s.Profiles) > 0 && !c.cluster.Local.Split() {
 			here = append(here, name)
 		}
 	}
-	return override(project, nil, c.managed, selection(c.mustRestrictServices(project), here))
+	return override(project, nil, c.managed, c.selectionOf(project, here).lines)
 }
 
 // leavesSelectionToProfiles reports whether the user's compose profiles alone decide which services run on this

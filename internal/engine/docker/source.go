@@ -3,12 +3,9 @@ package docker
 import (
 	"cmp"
 	"context"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"al.essio.dev/pkg/shellescape"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
@@ -46,28 +43,6 @@ func (c *Compose) composeFiles(override string) *api.ComposeFiles {
 		files.Override = absolute(override)
 	}
 	return files
-}
-
-// typedCommand reconstructs the user's command up to the compose verb, for example
-// `cd /srv/shop && COMPOSE_PROFILES=web stellar compose -f prod.yaml`. Call typedCommand before this package overwrites
-// the environment variable COMPOSE_FILE.
-func typedCommand(line *compose.Line) string {
-	words := []string{"cd", shellescape.Quote(absolute(".")), "&&"}
-	for _, name := range []string{"COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES", "COMPOSE_ENV_FILES"} {
-		if value := os.Getenv(name); value != "" {
-			words = append(words, name+"="+shellescape.Quote(value))
-		}
-	}
-	words = append(words, "stellar", "compose")
-	for _, f := range line.Flags {
-		if f.AfterVerb || f.Switch {
-			continue
-		}
-		for _, word := range f.Typed {
-			words = append(words, shellescape.Quote(word))
-		}
-	}
-	return strings.Join(words, " ")
 }
 
 // isLostOverride reports whether path refers to a Stellar override file that does not exist. Either the file was

@@ -33,9 +33,10 @@ func (c *Compose) selectServices(ctx context.Context, cl *client.Client) ([]stri
 	return services, c.checkMounts(ctx, services)
 }
 
-// prepare creates the networks that the services need, and tells the agent that the services run on this machine.
+// prepare creates the networks that the services and the scheduled jobs need, and tells the agent that the services
+// run on this machine.
 func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []string) error {
-	need, err := c.plan.Select(services)
+	need, err := c.plan.Select(slices.Concat(services, c.cluster.Local.Scheduled()))
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}

@@ -115,7 +115,7 @@ func (c *Command) add(f compose.Flag) {
 	}
 }
 
-// Known reports whether nerdctl has the verb.
+// Known reports whether the verb is one that nerdctl 2.4 has.
 func (c *Command) Known() bool {
 	_, ok := verbFlags[c.Verb]
 	return ok

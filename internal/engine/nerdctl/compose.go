@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/signal"
 	"regexp"
@@ -36,9 +37,10 @@ type Compose struct {
 	path    string // the path of the nerdctl program
 	line    *Command
 	plan    *plan
-	oneOff  *oneOff // nil unless the verb is run
-	files   int     // the number of entries in line.Files that come from the user
-	envText []byte  // the joined env files; nil if the command has none
+	jobs    []string // the entries of `jobs`, which nerdctl ignores
+	oneOff  *oneOff  // nil unless the verb is run
+	files   int      // the number of entries in line.Files that come from the user
+	envText []byte   // the joined env files; nil if the command has none
 	log     composeLog
 	cluster *compose.Cluster
 	invalid error // the error from parsing the command line
@@ -77,13 +79,16 @@ func (c *Compose) run(ctx context.Context) error {
 	if c.invalid != nil {
 		return api.Errorf(api.CodeInvalid, "%w", c.invalid).WithHint("`nerdctl compose --help` lists the flags")
 	}
+	if !c.line.Known() {
+		return c.line.RefuseVerb(engine.Nerdctl, slices.Collect(maps.Keys(verbFlags)))
+	}
 	verb := c.line.Verb
 	if c.line.Switch("help") && c.line.Creates() {
 		_, _ = fmt.Fprintf(c.env.Stdout, "Stellar's flags:\n%s\n%s\n", compose.OwnFlagsHelp, FlagsHelp) // Ignore errors, so that nerdctl still prints its help.
 	}
 	needsNoProject := c.line.Switch("help") || verb == "version"
 	lacksService := verb == "run" && len(c.line.Args) == 0
-	if needsNoProject || lacksService || !c.line.Known() {
+	if needsNoProject || lacksService {
 		return c.exec()
 	}
 	if err := c.load(ctx); err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -96,7 +97,13 @@ func (c *Compose) read(ctx context.Context, profiles []string) (*compose.Project
 	if err != nil {
 		return nil, err
 	}
-	return compose.Parse(config)
+	project, err := compose.Parse(config)
+	if err != nil {
+		return nil, err
+	}
+	c.jobs = slices.AppendSeq(c.jobs, maps.Keys(project.Jobs))
+	project.Jobs = nil
+	return project, nil
 }
 
 // readWhole implements compose.Cluster.ReadWhole.
@@ -111,6 +118,10 @@ func (c *Compose) readWhole(ctx context.Context) (*compose.Plan, []string, error
 // requireServices returns an error if any of the named services is not in the project.
 func (c *Compose) requireServices(names ...string) error {
 	for _, name := range names {
+		if slices.Contains(c.jobs, name) {
+			return api.Errorf(api.CodeInvalid, "%s is a job, and nerdctl runs no jobs", name).
+				WithHint("run it on a machine with Docker Compose 5.6 or later, or make it a service with a profile")
+		}
 		if !c.plan.Has(name) {
 			return fmt.Errorf("no such service: %s", name)
 		}

@@ -113,6 +113,20 @@ const (
 	composeHash    = "com.docker.compose.config-hash"
 )
 
+// These labels mark the container of an entry of compose's `jobs`.
+const (
+	// JobLabel is compose's label for a job. `stellar compose` adds it to a job that compose runs like a service.
+	JobLabel = "com.docker.compose.job"
+	// engineJobLabel is on each container that dockerd's jobs extension creates.
+	engineJobLabel = "com.docker.job.id"
+)
+
+// IsOneOff reports whether a container with these labels comes from `compose run` or belongs to a job. Such a container
+// has compose's service label, but is not a replica of any service.
+func IsOneOff(labels map[string]string) bool {
+	return strings.EqualFold(labels[composeOneOff], "true") || labels[JobLabel] != "" || labels[engineJobLabel] != ""
+}
+
 // Matters reports whether this package needs the image label with the given key.
 func Matters(key string) bool { return key == composeHash || labelspec.Resembles(key) }
 
@@ -197,11 +211,10 @@ func (c *config) createdByCompose(image func() (map[string]string, error)) bool 
 	return labels[composeHash] != l[composeHash]
 }
 
-// compose returns the service and project from the container's labels. service is "" for a container of `compose run`,
-// which is not a replica of its service.
+// compose returns the service and project from the container's labels. service is "" for a one-off container.
 func (c *config) compose() (service, project string) {
 	l := c.Config.Labels
-	if strings.EqualFold(l[composeOneOff], "true") {
+	if IsOneOff(l) {
 		return "", l[composeProject]
 	}
 	return l[composeService], l[composeProject]

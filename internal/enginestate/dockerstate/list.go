@@ -105,14 +105,14 @@ func (l Listed) Name() string {
 }
 
 // Compose returns the container's compose project and service. Both are "" if compose did not create the container. A
-// container from `compose run` has a project but no service.
+// one-off container has a project but no service.
 func (l Listed) Compose() (project, service string) {
 	switch {
 	case l.Labels[composeHash] == "":
 		// Without compose's config-hash label, the project and service labels may just be inherited from an image made
 		// by `docker compose build`.
 		return "", ""
-	case strings.EqualFold(l.Labels[composeOneOff], "true"):
+	case IsOneOff(l.Labels):
 		return l.Labels[composeProject], ""
 	}
 	return l.Labels[composeProject], l.Labels[composeService]

@@ -89,6 +89,8 @@ func TestImageChoosesNoService(t *testing.T) {
 		{"compose, with container_name", "busy", `"com.docker.compose.image":"sha256:aa"`, "shop/db"},
 		{"compose, by its name", "shop-db-2", `"com.docker.compose.container-number":"2"`, "shop/db"},
 		{"compose run", "shop-db-run-1f", `"com.docker.compose.image":"sha256:aa","com.docker.compose.oneoff":"True"`, "shop/"},
+		{"a job of dockerd", "backup.1", `"com.docker.compose.config-hash":"1","com.docker.compose.oneoff":"False","com.docker.job.id":"7"`, "shop/"},
+		{"a job's dependency", "shop-db-1", `"com.docker.compose.container-number":"1","com.docker.compose.job":"db"`, "shop/"},
 		{"an image of compose build", "stray", `"com.docker.compose.version":"2.26.1"`, "/"},
 		{"an image of docker commit", "stray", `"com.docker.compose.image":"sha256:bb","com.docker.compose.container-number":"1"`, "/"},
 	} {

@@ -70,7 +70,7 @@ func (h host) affectedBy(candidates []Candidate, c container) Container {
 	out := Container{Name: c.name, ServiceLabel: c.labels[labelspec.Service], Stopped: !c.running, Names: map[string][]string{}}
 	out.ID = c.id
 	// Check the one-off label, because a container can inherit the project and service labels from an image that compose built.
-	if strings.EqualFold(c.labels["com.docker.compose.oneoff"], "false") {
+	if strings.EqualFold(c.labels["com.docker.compose.oneoff"], "false") && !dockerstate.IsOneOff(c.labels) {
 		out.Project, out.Service = c.labels[composeProjectLabel], c.labels["com.docker.compose.service"]
 	}
 	for _, candidate := range candidates {

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/service/dockerapi"
 	"stellar.io/stellar/internal/service/traefik"
@@ -113,7 +114,7 @@ func (in listInput) hasWorkingReplica(stale nodeEntry, all []nodeEntry) bool {
 
 // identity returns the facts that decide whether the container of the given node is a replica of another container.
 func (e entry) identity(node ipam.NodeID) project.Identity {
-	if strings.EqualFold(e.Labels["com.docker.compose.oneoff"], "true") {
+	if dockerstate.IsOneOff(e.Labels) {
 		// The container of `compose run` is no replica, although `stellar compose` gives it a service label.
 		return project.Identity{Node: node, Project: e.Labels["com.docker.compose.project"]}
 	}
