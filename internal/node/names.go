@@ -48,8 +48,11 @@ func (n *Node) newNames(p *parts) *feeder.Feeder {
 func (n *Node) newAnnouncer(p *parts) *feeder.Announcer {
 	return feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Endpoints: p.namedLeases, Local: n.localNames, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Logger: n.log,
-		Reported:         p.hostsChanged,
-		ReadinessChanged: func() { p.Directory.Changed() }, // The directory is created after the announcer.
+		Reported: p.Forwards.TargetsChanged,
+		ReadinessChanged: func() { // These parts are created after the announcer.
+			p.Directory.Changed()
+			p.services.Changed()
+		},
 	})
 }
 

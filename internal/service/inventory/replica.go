@@ -28,12 +28,25 @@ func describeContainer(c directory.Container, kind api.ServiceCopy) api.ServiceI
 	for _, network := range c.Networks {
 		s.Address = cmp.Or(s.Address, c.Addresses[network])
 	}
-	s.Readiness = readinessOf(s, c.Notice != "")
+	s.Readiness = readinessOf(s, probeResult(c))
 	// A database that is shut down exits with code 0 too. Unlike a job, it has declared a port.
 	if s.Readiness == api.ReplicaFinished && declaresPort(c) {
 		s.Readiness = api.ReplicaNotRunning
 	}
 	return s
+}
+
+// probeResult returns what DNS makes of a container's readiness probe, or "" if it has none. One network in which the
+// probe passes is enough.
+func probeResult(c directory.Container) api.Readiness {
+	hasProbe := slices.ContainsFunc(c.Endpoints, func(e directory.Endpoint) bool { return e.Ready != 0 })
+	switch {
+	case hasProbe && c.NotReady == "":
+		return api.ReplicaReady
+	case c.Notice != "":
+		return api.ReplicaProbeFails
+	}
+	return ""
 }
 
 // declaresPort reports whether a container has stellar.io/ready or stellar.io/ports, as a label or as an annotation.
@@ -44,8 +57,8 @@ func declaresPort(c directory.Container) bool {
 }
 
 // readinessOf returns an instance's readiness as its own node sees it. It takes each container that has exited with
-// code 0 for a job.
-func readinessOf(s api.ServiceInstance, failsProbe bool) api.Readiness {
+// code 0 for a job. inDNS is the readiness that DNS gives the instance, if that is known, and overrules the health check.
+func readinessOf(s api.ServiceInstance, inDNS api.Readiness) api.Readiness {
 	switch {
 	case s.Copy == api.CopyStray:
 		return api.ReplicaStray
@@ -59,8 +72,8 @@ func readinessOf(s api.ServiceInstance, failsProbe bool) api.Readiness {
 		return api.ReplicaNotRunning
 	case len(s.Networks) > 0 && !s.Address.IsValid():
 		return api.ReplicaNoAddress
-	case failsProbe:
-		return api.ReplicaProbeFails
+	case inDNS.Serves(), inDNS == api.ReplicaProbeFails:
+		return inDNS
 	case s.Health == api.HealthUnhealthy:
 		return api.ReplicaUnhealthy
 	case s.Health == api.HealthStarting:
@@ -179,9 +192,7 @@ func (v *clusterView) complete(node string, r report) (items []api.ServiceInstan
 	}
 	for _, s := range r.items {
 		if s.Readiness == "" {
-			published := unreported[s.Container]
-			s.ServiceLabel, s.Address = published.ServiceLabel, published.Address
-			s.Readiness = readinessOf(s, published.Readiness == api.ReplicaProbeFails)
+			s = completeFromDNS(s, unreported[s.Container])
 		}
 		if s.Readiness == api.ReplicaReady && v.machines[node].Draining {
 			s.Readiness = api.ReplicaDraining
@@ -199,4 +210,16 @@ func (v *clusterView) complete(node string, r report) (items []api.ServiceInstan
 		}
 	}
 	return items
+}
+
+// completeFromDNS adds the fields that a node of an earlier release does not report. published is the replica that the
+// node has published for DNS, or the zero value.
+func completeFromDNS(s, published api.ServiceInstance) api.ServiceInstance {
+	s.ServiceLabel, s.Address = published.ServiceLabel, published.Address
+	s.Readiness = readinessOf(s, published.Readiness)
+	// A container that has joined by `docker network connect` has an address, but publishes no service.
+	if s.Readiness == api.ReplicaNoAddress {
+		s.Readiness, s.Reason = api.ReplicaUnknown, "its node runs an earlier release, which reports no readiness"
+	}
+	return s
 }

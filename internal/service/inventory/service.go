@@ -82,6 +82,15 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 	return joinReports(own, reports, viewCluster(p, inv.node, project)), nil
 }
 
+// withPartialTimeout limits a call whose failure still leaves a partial result. If ctx ends before the timeout, the
+// call gets half of the remaining time, so that the caller receives that result.
+func withPartialTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < timeout {
+		timeout = time.Until(deadline) / 2
+	}
+	return context.WithTimeout(ctx, timeout)
+}
+
 // placementsOf returns the placements of a project on all nodes. An empty project selects all projects.
 func placementsOf(p *service.Parts, project string) []api.Placement {
 	isOther := func(pl api.Placement) bool { return project != "" && pl.Project != project }
@@ -92,7 +101,7 @@ func placementsOf(p *service.Parts, project string) []api.Placement {
 // placeholder for each assigned service whose container was not found. The report also has Docker's containers and
 // networks, whatever their project. After an error, it covers the engine that has answered.
 func ownServices(ctx context.Context, p *service.Parts, node, project string) (report, error) {
-	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
+	ctx, cancel := withPartialTimeout(ctx, collectTimeout)
 	defer cancel()
 	now := p.Directory.Read(ctx, func(name, serviceLabel string) bool {
 		if project != "" {
@@ -154,7 +163,7 @@ func withoutContainer(p api.Placement, reported []api.ServiceInstance, incomplet
 			// The report is incomplete, so the service may still be running.
 			item.State, item.Reason = api.ServiceUnknown, incomplete.Error()
 		}
-		item.Readiness = readinessOf(item, false)
+		item.Readiness = readinessOf(item, "")
 		items = append(items, item)
 	}
 	return items
@@ -162,11 +171,7 @@ func withoutContainer(p api.Placement, reported []api.ServiceInstance, incomplet
 
 // askPeers returns the other nodes' reports by node name.
 func askPeers(ctx context.Context, p *service.Parts, project string) map[string]report {
-	timeout := peerTimeout
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < timeout {
-		timeout = time.Until(deadline) / 2 // A caller in a hurry still gets its answer.
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := withPartialTimeout(ctx, peerTimeout)
 	defer cancel()
 	placements := placementsOf(p, project)
 	var mu sync.Mutex // guards reports

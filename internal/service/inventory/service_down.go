@@ -114,11 +114,13 @@ func isLocal(r *api.ServiceInstance) bool { return r.Local }
 
 func isUnreachable(r *api.ServiceInstance) bool { return r.Readiness == api.ReplicaUnreachable }
 
+func isUnknown(r *api.ServiceInstance) bool { return r.Readiness == api.ReplicaUnknown }
+
 // markDown gives one replica the finding service-down if the service is known to have no ready replica. It adds nothing
 // to another finding, which is then the cause.
 func (s Service) markDown() {
 	isExplainedOrOpen := func(r *api.ServiceInstance) bool {
-		return r.Problem != nil || r.Readiness == api.ReplicaStarting || r.Readiness == api.ReplicaUnknown
+		return r.Problem != nil || r.Readiness == api.ReplicaStarting || isUnknown(r)
 	}
 	if s.ready() > 0 || !s.has(shouldServe) || s.has(isExplainedOrOpen) {
 		return

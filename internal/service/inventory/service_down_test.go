@@ -49,6 +49,9 @@ func TestServiceDown(t *testing.T) {
 	const refuses = " has no ready replica: pg1 on a fails its probe: port 5432 refuses connections"
 	const repair = "on node a, repair the program in the container pg1, or correct its label stellar.io/ready"
 	starting := func(c *directory.Container) { c.Health = api.HealthStarting }
+	unhealthy := func(c *directory.Container) { c.Health = api.HealthUnhealthy }
+	passesProbe := func(c *directory.Container) { c.Endpoints = []directory.Endpoint{{Ready: 5432}} }
+	ofOldNode := api.ServiceInstance{Project: "shop", Service: "db", Container: "pg", State: running, Networks: []string{"default"}}
 	for _, tt := range []struct {
 		name string
 		a, b replicas
@@ -59,6 +62,9 @@ func TestServiceDown(t *testing.T) {
 		{"a stopped compose service", replicas{container("pg1", api.ServiceStopped, ofCompose)}, nil, nil},
 		{"a paused compose service", replicas{container("pg1", api.ServicePaused, ofCompose)}, nil, nil},
 		{"a health check has no result", replicas{container("pg1", running, ofCompose, starting)}, nil, nil},
+		{"a probe replaces the health check", replicas{container("pg1", running, passesProbe, unhealthy)}, nil, nil},
+		{"the probe passes in one of two networks", replicas{container("pg1", running, passesProbe, failsProbe)}, nil, nil},
+		{"an old node has published no service for its container", nil, replicas{ofOldNode}, nil},
 		{"a state is unknown", replicas{container("pg1", api.ServiceCrashed)}, replicas{container("pg2", api.ServiceUnknown)}, nil},
 		{
 			"a standby is another compose service with the same label",

@@ -187,7 +187,8 @@ func (v *clusterView) withOwn(own []api.ServiceInstance) []Service {
 }
 
 // ReadyReplicas returns the number of ready replicas in the cluster for each watched service, by its name. It omits
-// the services that nobody expects to serve, and includes this node's external services, which it probes.
+// the services that nobody expects to serve, and those whose engine does not answer. It includes this node's external
+// services, which it probes.
 func (w *Watcher) ReadyReplicas() map[string]int {
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
@@ -200,7 +201,8 @@ func (w *Watcher) ReadyReplicas() map[string]int {
 	counts := map[string]int{}
 	for _, s := range v.withOwn(append(own, w.ownReplicas(ctx)...)) {
 		isWatched := s.has(isLocal) || s.has(isUnreachable)
-		if !isWatched || !s.has(shouldServe) {
+		mayBeReady := s.ready() == 0 && s.has(isUnknown)
+		if !isWatched || !s.has(shouldServe) || mayBeReady {
 			continue
 		}
 		// Of several services with one name, the worst counts.

@@ -144,3 +144,15 @@ func TestIdleNodeReadsNoContainers(t *testing.T) {
 		scrape(0)
 	})
 }
+
+// A container may be serving while its engine does not answer, as with Docker's live-restore.
+func TestUnknownServiceHasNoMetric(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := startWatchedNode(t)
+		n.set(time.Minute, container("pg1", api.ServiceUnknown, ofCompose))
+		if got := n.ReadyReplicas(); len(got) > 0 {
+			t.Errorf("got %v, want no service", got)
+		}
+	})
+}

@@ -33,13 +33,12 @@ func ForwardedTo(c directory.Container, node ipam.NodeID, d forwards.Directory) 
 
 // hostOf returns a container's names as the replicated state has them while it runs. It leaves Node and Network unset.
 func hostOf(c directory.Container) zone.Host {
-	label := c.Labels[labels.Service]
-	h := zone.Host{Owner: c.Namespace + "/" + c.ID, Project: c.Project, Marks: zone.Marks{ServiceByLabel: label != ""}}
+	h := zone.Host{Owner: c.Namespace + "/" + c.ID, Project: c.Project, Marks: zone.Marks{ServiceByLabel: c.ServiceLabel != ""}}
 	h.Name = zone.NameOf(c.Name, c.ID)
 	if isOfCtr(c) {
 		h.Name = zone.NameOf(c.Labels[labels.Hostname], c.ID)
 	}
-	if service := cmp.Or(label, c.Service); service != "" {
+	if service := cmp.Or(c.ServiceLabel, c.Service); service != "" {
 		h.Services = []string{strings.ToLower(service)}
 	}
 	for _, name := range slices.Concat([]string{c.Name, c.Service}, c.Aliases) {
