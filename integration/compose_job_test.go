@@ -94,6 +94,11 @@ touch `+home.path+"/flags/healthy; trap 'cat log' EXIT; wait $!"), 0, "Waiting t
 	wantOutput(t, home.typed("stellar compose up -d"), 1, "scheduled jobs", "backup")
 	wantOutput(t, home.typed("stellar compose down db"), 0, "the job backup stays scheduled here")
 
+	const report = `  report: {<<: *server, profiles: [nightly], triggers: {schedule: ["0 4 * * *"]}}`
+	server.write("compose.yaml", composeServer+jobsFile+report)
+	server.compose("down", "web")
+	wantOutput(t, server.typed("stellar compose --profile '*' up -d"), 2, "name the profiles")
+
 	server.knowsAllComposeVerbs()
 }
 

@@ -66,7 +66,8 @@ func TestComposeRefusesUnknownVerbs(t *testing.T) {
 		{engine.Docker, "alpha scale web=2", "`stellar compose up`"},
 		{engine.Docker, "--future-flag value up -d", "`stellar compose up`"},
 		{engine.Docker, "alpha viz", ""},
-		{engine.Docker, "--insecure-registry registry.test ls", ""},
+		{engine.Docker, "--insecure-registry=registry.test ls", ""},
+		{engine.Nerdctl, "--insecure-registry logs -f", ""},
 	} {
 		args := strings.Fields(tt.typed)
 		withDocker, err := docker.NewCompose(&engine.Env{}, absent, args)

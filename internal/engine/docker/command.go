@@ -8,7 +8,7 @@ import (
 )
 
 // projectFlags lists the global flags of `docker compose` that take a value, in the syntax of compose.FlagTable.
-const projectFlags = "file/f= project-name/p= profile= env-file= project-directory= workdir= ansi= progress= parallel= insecure-registry="
+const projectFlags = "file/f= project-name/p= profile= env-file= project-directory= workdir= ansi= progress= parallel="
 
 // verbFlags lists the flags of each compose subcommand that Stellar parses. A boolean flag needs an entry only if
 // Stellar reads it.

@@ -126,7 +126,8 @@ func (c *Compose) restrictToLocalServices(ctx context.Context, services, here []
 	if err != nil || !slices.ContainsFunc(strings.Fields(enabled), isElsewhere) {
 		return err
 	}
-	if c.line.Verb != "up" {
+	// With an empty list, `up` would start every enabled service.
+	if c.line.Verb != "up" || len(services) == 0 {
 		return api.Errorf(api.CodeInvalid, "the enabled profiles would start services of other machines").WithHint("name the profiles in place of `*`")
 	}
 	// List the services explicitly, so that `up` starts nothing else.
