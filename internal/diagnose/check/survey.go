@@ -60,7 +60,8 @@ func (a Answers) findingsOf(node string, peers []Peer) []api.CheckFinding {
 		}
 	}
 	for _, c := range j.f.Status {
-		if c.State != api.OK && !j.explainsStatus(c) && !j.statusCheck(c) {
+		isDrained := c.Name == cause.CheckMembership && c.State == api.Warn
+		if c.State != api.OK && !isDrained && !j.explainsStatus(c) && !j.statusCheck(c) {
 			j.unexplainedStatus(c)
 		}
 	}

@@ -34,7 +34,8 @@ func TestSurvey(t *testing.T) {
 		change func(*Answers)
 		want   []string // the findings, then the notes
 	}{
-		"healthy": {func(*Answers) {}, nil},
+		"healthy":           {func(*Answers) {}, nil},
+		"a node is drained": {func(a *Answers) { a.Status["attic"] = warning(cause.CheckMembership) }, nil},
 		"Docker and containerd are stopped elsewhere": {func(a *Answers) {
 			a.Status["attic"], a.Status["server"] = warning(cause.CheckContainerd), warning(cause.DockerDown)
 		}, []string{"error docker-down server on server", "warning containerd-down attic on attic"}},

@@ -83,6 +83,8 @@ func (b *Backend) inspect(ctx context.Context, p *Parts, ports []ipam.PortForwar
 	return out
 }
 
+const smtpPort = 25
+
 // merge combines the reports of the listening node and the container's node. It prefers an error from the container's
 // node, which can better explain a failed probe.
 func merge(listener, target api.PortForward) api.PortForward {
@@ -93,7 +95,9 @@ func merge(listener, target api.PortForward) api.PortForward {
 	listener.HidesClients = listener.HidesClients || target.HidesClients
 	explains := target.Problem != nil && (target.Problem.Severity == api.SeverityError || target.Problem.Code == cause.PortDropped)
 	// The probe from outside explains none of the listener's problems. If it alone fails, a firewall closes the port.
-	if listener.Problem == nil && target.Problem != nil && target.Problem.Code == cause.PortSilent {
+	// That does not hold for SMTP, which the prober's own provider is likely to block.
+	onlyProbeFails := listener.Problem == nil && target.Problem != nil && target.Problem.Code == cause.PortSilent
+	if onlyProbeFails && listener.HostPort != smtpPort {
 		target.Problem.Severity = api.SeverityError
 	}
 	if listener.Problem == nil || explains {
