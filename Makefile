@@ -181,11 +181,12 @@ test-nodes: root ## The other half: whole nodes on the distribution's containerd
 	@$(TEST_NODES) $(UNCACHED) -run '$(call pattern_of,$(FEATURES))' ./integration
 
 # Whole nodes mostly wait, and the packages' tests use the processors meanwhile.
+# The packages are compiled first. Otherwise both halves, and each test that builds a program, would compile them at once.
 .PHONY: test
 test: test-deps ## What every change must pass: the packages' tests, and the whole-node tests of the main features (needs root); ALL=1: without Go's test cache
 	@echo "make test: this takes some minutes, and the first run also compiles"
 	@skips=$$(mktemp); trap 'rm -f "$$skips"' EXIT; status=0; \
-	STELLAR_TEST_SKIPS=$$skips $(SIDE_BY_SIDE) test-packages test-nodes || status=$$?; $(GIVE_CACHE); \
+	GOGC=400 $(GO) build ./... && STELLAR_TEST_SKIPS=$$skips $(SIDE_BY_SIDE) test-packages test-nodes || status=$$?; $(GIVE_CACHE); \
 	[ ! -s "$$skips" ] || { echo "These tests did not run on this machine:"; cat "$$skips"; }; \
 	echo "make test: $$([ $$status = 0 ] && echo passed || echo FAILED) in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; exit $$status
 
