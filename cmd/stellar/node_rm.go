@@ -14,8 +14,8 @@ import (
 	"stellar.io/stellar/internal/base/plural"
 )
 
-const drainEffectOnNames = "A service's name and its forwarded ports lead to the node's replicas only while no other node\n" +
-	"has a healthy one. Each container keeps its own name, and open connections go on."
+const drainEffectOnNames = "A service's name and its forwarded ports skip the node's replicas, unless no other node\n" +
+	"has a ready one. Each container keeps its own name, and open connections go on."
 
 func (a *app) nodeDrainCommand() *cobra.Command {
 	var off bool
@@ -26,7 +26,7 @@ func (a *app) nodeDrainCommand() *cobra.Command {
 		Example: "  stellar node drain home\n" +
 			"  stellar node drain home --off",
 	}
-	cmd.Flags().BoolVar(&off, "off", false, "stop draining: attach new containers, and answer with the node's replicas again")
+	cmd.Flags().BoolVar(&off, "off", false, "stop draining: attach new containers, and put the node's replicas back in DNS")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		n, err := cl.DrainNode(ctx, args[0], !off)
 		if err != nil {

@@ -28,7 +28,7 @@ func (a *app) serviceLsCommand() *cobra.Command {
 		Long: "Lists one line for each container of a service, also if the container does not run. A service\n" +
 			"without a PROJECT comes from the label stellar.io/service.\n\n" +
 			"READINESS is ready, or the reason why not: draining, starting or unhealthy (by the health check),\n" +
-			"probe-fails (stellar.io/ready), paused, not-running, finished (a job), no-address, stray,\n" +
+			"probe-fails (stellar.io/ready), paused, not-running, finished (exit code 0), no-address, stray,\n" +
 			"unreachable (its machine does not answer) or unknown.\n\n" +
 			"STATE is created, running, paused, restarting, completed (exit code 0), stopped (by a user),\n" +
 			"crashed, absent (no container on its node) or unknown. A failed program's exit code follows\n" +

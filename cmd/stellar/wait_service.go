@@ -155,7 +155,7 @@ func (w *serviceWait) evaluate(services []inventory.Service, answered []string) 
 		case slices.Contains(answered, r.Address.String()):
 			count++
 		case r.Address.IsValid():
-			missing = append(missing, fmt.Sprintf("%s on %s is %s, but not in this node's DNS answers", r.Name, r.Node, r.Readiness))
+			missing = append(missing, fmt.Sprintf("%s on %s is %s, but this node's DNS server does not return its address", r.Name, r.Node, r.Readiness))
 		default:
 			missing = append(missing, fmt.Sprintf("%s on %s runs outside Stellar's networks", r.Name, r.Node))
 		}

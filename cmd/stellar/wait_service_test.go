@@ -34,7 +34,7 @@ func TestWaitServiceCondition(t *testing.T) {
 	}{
 		{"db", 2, "10.0.0.1 10.0.0.2", ""},
 		{"default/db", 1, "10.0.0.2", ""},
-		{"db", 2, "10.0.0.1", "1 of 2 replicas are ready; pg3 on c is unhealthy; pg2 on b is ready, but not in this node's DNS answers"},
+		{"db", 2, "10.0.0.1", "1 of 2 replicas are ready; pg3 on c is unhealthy; pg2 on b is ready, but this node's DNS server does not return its address"},
 		{"db", 3, "10.0.0.1 10.0.0.2 10.0.0.3", "2 of 3 replicas are ready; pg3 on c is unhealthy"},
 		{"staging/db", 1, "10.0.0.1", "no node has a replica of it"},
 		{"nas", 1, "10.0.2.1", ""},

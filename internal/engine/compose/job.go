@@ -90,11 +90,11 @@ func (s *LocalServices) scheduleObstacle(job string) string {
 	case anchor == "", s.has(anchor) && home == "":
 		return ""
 	case s.has(anchor):
-		return "it belongs beside the service " + anchor + ", which is on " + home + " too; give the job a profile that only one machine enables"
+		return "it must run on the machine of the service " + anchor + ", which is both here and on " + home + "; give the job a profile that only one machine enables"
 	case home == "":
-		return "it belongs beside the service " + anchor + ", which no machine has yet"
+		return "it must run on the machine of the service " + anchor + ", which has not been started on any machine"
 	default:
-		return "it belongs beside the service " + anchor + ", which is on " + home
+		return "it must run on the machine of the service " + anchor + ", which is on " + home
 	}
 }
 

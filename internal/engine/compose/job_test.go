@@ -25,10 +25,10 @@ func TestScheduledJobs(t *testing.T) {
 	t.Parallel()
 	plan := mustPlan(t, scheduledConfig)
 	for _, tt := range []struct{ here, there, scheduled, says string }{
-		{here: "+ db", there: "+ app cache", scheduled: "backup chosen", says: "warm, because it belongs beside the service cache, which is on other"},
-		{here: "+ app cache", there: "+ db", scheduled: "chosen ping warm", says: "backup, because it belongs beside the service db"},
-		{here: "+ db cache", there: "+ app cache", scheduled: "backup chosen", says: "cache, which is on other too; give the job a profile"},
-		{here: "+ db", there: "+ app", scheduled: "backup chosen", says: "cache, which no machine has yet"},
+		{here: "+ db", there: "+ app cache", scheduled: "backup chosen", says: "warm, because it must run on the machine of the service cache, which is on other"},
+		{here: "+ app cache", there: "+ db", scheduled: "chosen ping warm", says: "backup, because it must run on the machine of the service db"},
+		{here: "+ db cache", there: "+ app cache", scheduled: "backup chosen", says: "cache, which is both here and on other; give the job a profile"},
+		{here: "+ db", there: "+ app", scheduled: "backup chosen", says: "cache, which has not been started on any machine"},
 	} {
 		s := newLocalServices(plan, mustLine(t, "up"), append(placement("", tt.here), placement("other", tt.there)...))
 		var d decision

@@ -205,7 +205,8 @@ func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []stri
 		c.Local.own.Removed = union(own.Removed, change.Remove)
 		c.Env.Say("This machine no longer has %s.", list)
 		for _, job := range jobs {
-			c.Env.Warn("the job %s stays scheduled here; once %s runs on another machine, type `stellar compose down` and `stellar compose up -d` here",
+			c.Env.Warn("the job %s stays scheduled here; once the service %s runs on another machine, "+
+				"remove the schedule with `stellar compose down` and `stellar compose up -d` here",
 				job, c.Local.whole.anchorOf(job))
 		}
 	}

@@ -170,7 +170,7 @@ func (w *Watcher) reportLosses(ctx context.Context, v clusterView, lost []Servic
 		case i < 0 && err != nil:
 			reason = err.Error()
 		case i < 0 && !w.watched[id].ofCompose:
-			reason = "none runs, and this node has no container of the service"
+			reason = "no node reports a running container of the service"
 		default:
 			delete(w.watched, id)
 			continue
