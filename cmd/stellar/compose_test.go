@@ -67,7 +67,6 @@ func TestComposeRefusesUnknownVerbs(t *testing.T) {
 		{engine.Docker, "--future-flag value up -d", "`stellar compose up`"},
 		{engine.Docker, "alpha viz", ""},
 		{engine.Docker, "--insecure-registry=registry.test ls", ""},
-		{engine.Nerdctl, "--insecure-registry logs -f", ""},
 	} {
 		args := strings.Fields(tt.typed)
 		withDocker, err := docker.NewCompose(&engine.Env{}, absent, args)
@@ -81,5 +80,13 @@ func TestComposeRefusesUnknownVerbs(t *testing.T) {
 		if isRefused != (tt.hint != "") || isRefused && !strings.Contains(refusal.Hint, tt.hint) {
 			t.Errorf("%s with %s: error %#v, want the hint %q", tt.typed, tt.engine, err, tt.hint)
 		}
+	}
+}
+
+// Docker's parser sees each command line before the engine is chosen. In nerdctl, this flag takes no value.
+func TestDockerParserAcceptsNerdctlFlag(t *testing.T) {
+	t.Parallel()
+	if _, err := docker.NewCompose(&engine.Env{}, "/nonexistent/engine", []string{"--insecure-registry", "logs", "-f"}); err != nil {
+		t.Error(err)
 	}
 }

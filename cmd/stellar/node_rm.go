@@ -20,7 +20,7 @@ const drainEffectOnNames = "A service's name and its forwarded ports skip the no
 func (a *app) nodeDrainCommand() *cobra.Command {
 	var off bool
 	cmd := &cobra.Command{
-		Use: "drain NAME", Short: "Stop attaching new containers on a node, and prefer other nodes' replicas", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
+		Use: "drain NAME", Short: "Move traffic off a node, and attach no new containers there", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
 		Long: "Running containers keep their networks. New containers get no network until you run the\n" +
 			"command with --off.\n\n" + drainEffectOnNames,
 		Example: "  stellar node drain home\n" +
