@@ -39,7 +39,7 @@ const (
 	maxSurveys = 2 * lostAtStartAfter
 )
 
-// memberRecord is what the events have said about one member.
+// memberRecord holds the state that the events last reported for one member.
 type memberRecord struct {
 	name   string
 	status string // api.NodeReady or api.NodeLost; "" until the first verdict after the agent's start
@@ -135,7 +135,9 @@ func (n *Member) WatchPresence(ctx context.Context) error {
 	for chans.Wait(ctx, chans.NextTick(surveyInterval)) {
 		stats := n.Store.QuickStats()
 		leads, hasLeader := stats.State == "leader", stats.Leader != ""
-		if n.surveyRequested.Swap(false) || leads || !hasLeader || stats.Term != lastTerm {
+		isRequested := n.surveyRequested.Swap(false)
+		leaderIsGoneOrNew := !hasLeader || stats.Term != lastTerm
+		if isRequested || leads || leaderIsGoneOrNew {
 			surveysLeft = maxSurveys
 		}
 		if surveysLeft == 0 || n.Port == nil || n.CutOff() != nil {

@@ -61,7 +61,10 @@ func (a Answers) findingsOf(node string, peers []Peer) []api.CheckFinding {
 	}
 	for _, c := range j.f.Status {
 		isDrained := c.Name == cause.CheckMembership && c.State == api.Warn
-		if c.State != api.OK && !isDrained && !j.explainsStatus(c) && !j.statusCheck(c) {
+		if c.State == api.OK || isDrained {
+			continue
+		}
+		if !j.explainsStatus(c) && !j.statusCheck(c) {
 			j.unexplainedStatus(c)
 		}
 	}

@@ -34,7 +34,7 @@ func (s *Service) Borrows(provider string) bool {
 	})
 }
 
-// IsJob reports whether the name is that of a job.
+// IsJob reports whether the plan has a job with this name.
 func (p *Plan) IsJob(name string) bool { return p.Has(name) && p.services[name].Job }
 
 func (p *Plan) isService(name string) bool { return p.Has(name) && !p.services[name].Job }

@@ -25,8 +25,8 @@ var verbFlags = map[string]string{
 // serviceVerbs are the compose verbs that act on services without creating containers.
 var serviceVerbs = strings.Fields("attach build events exec images kill logs pause port ps pull push restart rm start stats stop top unpause wait")
 
-// knownVerbs lists the verbs that Stellar handles, and then those that it passes on because they create no container of
-// the project. It covers Docker Compose 2.26 to 5.8.
+// knownVerbs lists the verbs that Stellar handles, and then the verbs that it passes on because they create no container
+// of the project. It covers Docker Compose 2.26 to 5.8.
 var knownVerbs = slices.Concat(serviceVerbs, []string{"create", "down", "run", "scale", "up", "watch", compose.OverrideVerb},
 	strings.Fields("alpha bridge commit config convert cp export help ls publish version volumes"))
 

@@ -129,7 +129,7 @@ func withPublic(rows []portRow, public []api.PublicPort) []portRow {
 	return rows
 }
 
-// shows reports whether the row is that of a public port. Docker's list may name a wildcard address that an endpoint omits.
+// shows reports whether the row describes the public port p. Docker's list may name a wildcard address that an endpoint omits.
 func (r portRow) shows(p api.PublicPort) bool {
 	isWildcard := func(a netip.Addr) bool { return !a.IsValid() || a.IsUnspecified() }
 	sameAddress := r.HostAddress == p.HostAddress || isWildcard(r.HostAddress) && isWildcard(p.HostAddress)

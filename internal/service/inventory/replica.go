@@ -16,7 +16,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// describeContainer returns the replica that one of this node's containers is, without its node and forwarded ports.
+// describeContainer converts a local container to a replica. It leaves the node and the forwarded ports unset.
 func describeContainer(c directory.Container, kind api.ServiceCopy) api.ServiceInstance {
 	s := api.ServiceInstance{
 		Project: c.Project, Service: cmp.Or(c.Service, c.ServiceLabel), ServiceLabel: c.ServiceLabel, Copy: kind,
@@ -82,13 +82,13 @@ func readinessOf(s api.ServiceInstance, inDNS api.Readiness) api.Readiness {
 	return api.ReplicaReady
 }
 
-// clusterView is what a node knows about the services of all nodes without asking them.
+// clusterView holds the facts about all nodes' services that are available without a call to another node.
 type clusterView struct {
 	self       string // this node's name
 	placements []api.Placement
 	machines   map[string]zone.MachineState // by node name
 	// running holds the replicas that the nodes have published for DNS. It covers the nodes that do not answer, and
-	// those of an earlier release, which report neither labelled containers nor readiness.
+	// the nodes of an earlier release, which report neither labelled containers nor readiness.
 	running []api.ServiceInstance
 }
 

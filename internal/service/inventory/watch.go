@@ -36,8 +36,9 @@ const (
 	scrapeTimeout = 2 * time.Second
 )
 
-// Watcher notices the services that have no ready replica, for events and metrics. It watches those with a replica on
-// this node, because only this node knows why its containers have stopped, and those with an unreachable replica.
+// Watcher notices the services that have no ready replica, for events and metrics. It watches each service with a
+// replica on this node, because only this node knows why its containers have stopped. It also watches each service with
+// an unreachable replica.
 //
 // The Watcher asks no other node. It reads this node's containers after a service is lost, and for a scrape.
 type Watcher struct {
