@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -296,5 +297,8 @@ func (b *brokenCluster) findsNothing(t *testing.T, s broken.Setup) {
 		}
 	}
 	b.awaitOpen(t, "in the healthy set-up", s.Traffic)
+	if len(s.From) > 0 {
+		b.nodes["a"].wantHops(t, s.Name, s.From, s.To, "--ipv6="+strconv.FormatBool(s.IPv6))
+	}
 	b.mend(t, s, s.Undo)
 }

@@ -126,6 +126,8 @@ func TestBehindNAT(t *testing.T) {
 	took := d.firstReply("cd", ce.Address)
 	t.Logf("between two homes after %s", took.Round(time.Millisecond))
 	d.takes("relay", e)
+	e.takes("relay", d)
+	a.wantHops(t, "relay", []string{"cd", "d", "ca"}, []string{"ce", "e", "ca", "a"})
 
 	// A router that forgets, and chooses other ports from then on: nobody outside knows them.
 	began := time.Now()

@@ -47,6 +47,8 @@ type Setup struct {
 	Mode       string            `toml:"mode"` // of the bed's nodes: "", as they are without a configuration, or routed
 	IPv6       bool              `toml:"ipv6"` // the bed has IPv6 on, and trace is given -6
 	Containers int               `toml:"containers"`
+	From       []string          `toml:"from"` // the sources of the recorded traces of a healthy set-up
+	To         []string          `toml:"to"`   // the destinations of those traces
 
 	Before       []Script `toml:"before"`        // of the Docker bed, which is still healthy afterwards
 	NewDocker    bool     `toml:"new-docker"`    // the Docker bed runs Docker 28 or later, not Debian's
