@@ -318,6 +318,31 @@ func TestGuardIsNotJudged(t *testing.T) {
 	}
 }
 
+// No fix may add an exception to the rules with which Stellar protects containers.
+func TestOwnProtectionsAreNoFindings(t *testing.T) {
+	t.Parallel()
+	const redirectsOnly = `{"match":{"op":"==","left":{"payload":{"protocol":"icmp","field":"type"}},"right":"redirect"}},`
+	for _, c := range []struct {
+		table, match string
+		want         int
+	}{
+		{layout.GuestExitTable, "", 0},
+		{layout.PortsTable, redirectsOnly, 0},
+		{"other", redirectsOnly, 1},
+	} {
+		doc := fmt.Sprintf(`{"nftables":[
+			{"chain":{"family":"ip","table":%[1]q,"name":"postrouting","type":"filter","hook":"postrouting","policy":"accept"}},
+			{"rule":{"family":"ip","table":%[1]q,"chain":"postrouting","handle":7,"expr":[%[2]s]}}]}`, c.table, c.match+drop)
+		rs, err := ParseNFT([]byte(doc), "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := rs.Judge(Hook{Family: "ip", Name: "postrouting"}, out); len(got) != c.want {
+			t.Errorf("table %s: got %+v, want %d findings", c.table, got, c.want)
+		}
+	}
+}
+
 // TestFirewalldBan checks that the exception precedes a rich rule that bans the peer. The fix must not reload firewalld,
 // which would lift the other bans of fail2ban.
 func TestFirewalldBan(t *testing.T) {

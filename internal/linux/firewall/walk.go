@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/linux/noderules/layout"
 )
 
 // reach says how sure it is that packets come to a rule, from not at all to all of
@@ -170,7 +172,9 @@ func (w *walk) dropRule(c *Chain, i int) dropRule {
 }
 
 func (w *walk) report(c *Chain, i int, verdict string, how reach) {
-	if how == nothing {
+	// A rule of Stellar that drops only some packets is a protection, which no fix may weaken.
+	isOwnProtection := layout.IsOwn(c.Table) && how < rest
+	if how == nothing || isOwnProtection {
 		return
 	}
 	d := w.dropRule(c, i)

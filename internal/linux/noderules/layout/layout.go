@@ -100,7 +100,8 @@ func IsOwn(table string) bool {
 // Simulated reports whether `stellar check` and `stellar trace` evaluate the given Stellar chain rule by rule, as they
 // do with other programs' chains. If not, the commands infer the chain's verdict from the cluster's state.
 func Simulated(table, chain string) bool {
-	return table == PortsTable || slices.Contains([]string{OpenedUplinks, Clients, ReplyMarks, ForwardedOut, ForwardedSources, Postrouting}, chain)
+	simulated := []string{OpenedUplinks, Clients, ReplyMarks, ForwardedOut, ForwardedSources, Postrouting}
+	return table == PortsTable || table == Table && slices.Contains(simulated, chain)
 }
 
 // CallsSimulated reports whether the given chain is a base chain that may jump to a simulated chain. A chain is
