@@ -90,7 +90,7 @@ func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHo
 		return dial()
 	}
 	if place.NS < 0 {
-		return trace.NoConnection(f.Node, f.Port, f.GuestErr)
+		return trace.NoConnection(f.Node, f.Port, f.ContainerErr)
 	}
 	var hop api.TraceHop
 	err := nsx.Do(netns.NsHandle(place.NS), func() error {

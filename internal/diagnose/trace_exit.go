@@ -125,10 +125,11 @@ func (b *Backend) forwardingSide(ctx context.Context, p *parts, client netip.Add
 		advertised, _ := netip.ParseAddrPort(self.Address)
 		f.HostIP, role.Advertised = s.LinkOf(self), advertised.Addr()
 	})
+	defer f.Close()
 	if err := trace.Collect(ctx, f, trace.Place{NS: -1}); err != nil {
 		return api.TraceSide{}, err
 	}
 	// Stellar's own table admits the clients in a chain that the simulation omits. role.Admits stands for that table.
 	f.Host.Filters.Chains = slices.DeleteFunc(f.Host.Filters.Chains, func(c *firewall.Chain) bool { return layout.IsOwn(c.Table) })
-	return api.TraceSide{Node: f.Node, Leave: role.Hops(f)}, nil
+	return api.TraceSide{Node: f.Node, Leave: role.Hops(f)}, f.Close()
 }

@@ -15,17 +15,18 @@ import (
 
 // sendProbe sends the echo requests of `trace --probe` from the local end.
 func (p *parts) sendProbe(ctx context.Context, f *trace.Facts, place trace.Place) (*api.TraceProbe, error) {
-	mtu, from := f.Host.Uplink.MTU, netip.Addr{}
+	link := f.Uplink()
 	if f.SameNode && f.Routed {
-		mtu = f.Host.RemoteEnd.MTU
+		link, _ = f.Host.Link(f.RemoteIfname)
 	} else if f.SameNode {
-		mtu = f.Host.Bridge.MTU
+		link, _ = f.Host.Link(f.BridgeName)
 	}
+	mtu, from := link.MTU, netip.Addr{}
 	if f.Local.Kind == api.TraceContainer {
-		if f.Guest == nil {
-			return nil, api.Errorf(api.CodeConflict, "cannot send probes from %s: %s", f.Local, f.GuestErr)
+		if f.Container == nil {
+			return nil, api.Errorf(api.CodeConflict, "cannot send probes from %s: %s", f.Local, f.ContainerErr)
 		}
-		mtu, from = f.Guest.Link.MTU, f.Local.Address
+		mtu, from = f.ContainerLink().MTU, f.Local.Address
 	}
 	if f.Exit != nil && f.Exit.MTU > 0 {
 		mtu = min(mtu, f.Exit.MTU)
@@ -35,7 +36,7 @@ func (p *parts) sendProbe(ctx context.Context, f *trace.Facts, place trace.Place
 	}
 	r, err := trace.Probe(ctx, place.NS, from, f.Remote.Address, pathMTU(p.Routes.Wants(), f.Remote.Address, mtu), f.Tunnel.RTT)
 	failed := err != nil && r.Received == 0 && ctx.Err() == nil
-	if failed && f.Guest != nil && !f.Guest.Has(f.Local.Address) {
+	if failed && f.Container != nil && !f.Container.HasAddress(f.Ifname, f.Local.Address) {
 		return &r, nil // The container has lost its address, which another hop reports.
 	}
 	return &r, err

@@ -93,6 +93,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	if s.Connect {
 		return api.TraceSide{Node: f.Node, Port: new(connect(ctx, f, place))}, nil
 	}
+	defer f.Close()
 	if err := trace.Collect(ctx, f, place); err != nil {
 		return api.TraceSide{}, err
 	}
@@ -116,7 +117,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	} else {
 		side.Leave = slices.Concat(missed, side.Leave)
 	}
-	return *side, nil
+	return *side, f.Close()
 }
 
 // placeBehindNAT corrects the source of a connection from another node's host to this host's public address. If that node is
@@ -210,7 +211,7 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 	}
 	e, ok := p.endpointAt(f.Local.Address)
 	if !ok {
-		f.GuestErr = "no endpoint of this node has " + f.Local.Address.String()
+		f.ContainerErr = "no endpoint of this node has " + f.Local.Address.String()
 		return done
 	}
 	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
@@ -219,13 +220,15 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 	f.Bound, f.ConnectedAddress, f.NoDNSRoute, f.Secondary = f.Answering, e.ConnectedAddress, e.NoDNSRoute, e.Secondary
 	if all := p.siblingsOf(e); len(all) > 1 {
 		for _, o := range all {
-			f.Endpoint.Interfaces = append(f.Endpoint.Interfaces, o.Ifname)
+			if o.Ifname != e.Ifname {
+				f.Endpoint.Siblings = append(f.Endpoint.Siblings, o.Ifname)
+			}
 		}
 		f.Endpoint.Network, f.Bound = e.Network, f.Bound || !p.isOutgoingEndpoint(e, all, f.Remote.Address)
 	}
 	ns, err := p.openNamespace(e)
 	if err != nil {
-		f.GuestErr = err.Error()
+		f.ContainerErr = err.Error()
 		return done
 	}
 	place.NS, place.PID = ns.FD(), e.PID

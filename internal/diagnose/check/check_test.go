@@ -51,20 +51,18 @@ func healthy() Facts {
 		Bridge: "stellar0", Masquerade: true, Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22"),
 		Gateway: netip.MustParseAddr("172.16.0.1"), Address: netip.MustParseAddrPort("192.0.2.1:9640"), Peers: []Peer{peer},
 		Uplinks: []string{"eth0"}, Arrivals: []string{"eth0"},
-		Snapshot: host.Snapshot{
-			Links: []nlx.Link{
-				{LinkAttrs: netlink.LinkAttrs{Index: 2, Name: "eth0", HardwareAddr: mac(macA), MTU: 1500, Flags: net.FlagUp | net.FlagRunning}},
-				{LinkAttrs: netlink.LinkAttrs{Index: 3, Name: "stellar0", MTU: 1500, Flags: net.FlagUp | net.FlagRunning}, Kind: "bridge"},
-				{LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "vethx", MTU: 1500, MasterIndex: 3, Flags: net.FlagUp | net.FlagRunning}, Kind: "veth"},
-			},
-			Addrs: []nlx.Addr{{Index: 2, Prefix: netip.MustParsePrefix("192.0.2.1/24")}, {Index: 3, Prefix: netip.MustParsePrefix("172.16.0.1/22")}},
-			Tables: []nlx.TableRoute{
-				{Route: nlx.Route{Dst: netip.MustParsePrefix("172.16.0.0/22"), Index: 3, Type: unix.RTN_UNICAST, Protocol: unix.RTPROT_KERNEL}, Table: unix.RT_TABLE_MAIN},
-				{Route: nlx.Route{Dst: peer.Subnet, Index: 2, Type: unix.RTN_UNICAST, Protocol: routes.Protocol, Routed: true}, Table: unix.RT_TABLE_MAIN},
-				{Route: nlx.Route{Dst: netip.MustParsePrefix("0.0.0.0/0"), Index: 2, Type: unix.RTN_UNICAST, Routed: true}, Table: unix.RT_TABLE_MAIN},
-			},
-			Rules: []nlx.PolicyRule{{Priority: 32766, Table: unix.RT_TABLE_MAIN, Lookup: true, Always: true}},
+		Links: []nlx.Link{
+			{LinkAttrs: netlink.LinkAttrs{Index: 2, Name: "eth0", HardwareAddr: mac(macA), MTU: 1500, Flags: net.FlagUp | net.FlagRunning}},
+			{LinkAttrs: netlink.LinkAttrs{Index: 3, Name: "stellar0", MTU: 1500, Flags: net.FlagUp | net.FlagRunning}, Kind: "bridge"},
+			{LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "vethx", MTU: 1500, MasterIndex: 3, Flags: net.FlagUp | net.FlagRunning}, Kind: "veth"},
 		},
+		Addrs: []nlx.Addr{{Index: 2, Prefix: netip.MustParsePrefix("192.0.2.1/24")}, {Index: 3, Prefix: netip.MustParsePrefix("172.16.0.1/22")}},
+		Tables: []nlx.TableRoute{
+			{Route: nlx.Route{Dst: netip.MustParsePrefix("172.16.0.0/22"), Index: 3, Type: unix.RTN_UNICAST, Protocol: unix.RTPROT_KERNEL}, Table: unix.RT_TABLE_MAIN},
+			{Route: nlx.Route{Dst: peer.Subnet, Index: 2, Type: unix.RTN_UNICAST, Protocol: routes.Protocol, Routed: true}, Table: unix.RT_TABLE_MAIN},
+			{Route: nlx.Route{Dst: netip.MustParsePrefix("0.0.0.0/0"), Index: 2, Type: unix.RTN_UNICAST, Routed: true}, Table: unix.RT_TABLE_MAIN},
+		},
+		Rules: []nlx.PolicyRule{{Priority: 32766, Table: unix.RT_TABLE_MAIN, Lookup: true, Always: true}},
 		Endpoints: []netsetup.Endpoint{{
 			Owner: ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: "a1", Interface: "eth0"}, Addr: addr, Ifname: "eth0", HostIfname: "vethx", HostIndex: 4, Up: true,
 		}},
@@ -77,7 +75,7 @@ func healthy() Facts {
 	}
 }`, `{"nftables":[{"chain":{"family":"inet","table":"stellar","name":"postrouting","type":"nat","hook":"postrouting","prio":100,"policy":"accept"}},
 {"rule":{"family":"inet","table":"stellar","chain":"postrouting","handle":2,"expr":[{"masquerade":null}]}}]}`),
-		FiltersRead: true, BrNetfilter: true,
+		FiltersRead: true, Sysctls: host.Sysctls{BridgeNetfilter: true},
 		Answers: map[netip.Addr][]string{peer.Address.Addr(): {macB}, netip.MustParseAddr("192.0.2.1"): nil},
 		Machine: Machine{Release: "6.1.0-18-amd64", DataDir: "/var/lib/stellar", Mount: "/", Free: 1 << 30, FreeKnown: true, NeighbourLimit: 1024, Containerd: Containerd{Address: "/run/containerd/containerd.sock", Version: "1.6.20~ds1"}},
 	}
@@ -179,7 +177,7 @@ func TestJudge(t *testing.T) {
 		{"large packets to a peer", func(f *Facts) { f.Peers[0].Passes, f.Peers[0].Sent = 1400, 1500 }, []string{cause.PathMTU}},
 		{"mtu", func(f *Facts) { link(f, "eth0").MTU = 1400 }, []string{cause.PathMTU}},
 		{"fdb", func(f *Facts) {
-			f.Entries = []netlink.Neigh{{MasterIndex: 3, LinkIndex: 2, State: unix.NUD_NOARP, HardwareAddr: netsetup.MACFor(f.Endpoints[0].Addr)}}
+			f.FDB = []netlink.Neigh{{MasterIndex: 3, LinkIndex: 2, State: unix.NUD_NOARP, HardwareAddr: netsetup.MACFor(f.Endpoints[0].Addr)}}
 		}, []string{cause.FDB}},
 		{"forwarding", func(f *Facts) { f.Forwarding["stellar0"] = false; f.Ways[0].Answer.Err = unix.EHOSTUNREACH }, []string{cause.Forwarding}},
 		{"route missing", func(f *Facts) { f.Routes[0].State, f.Routes[0].Reason = routes.Missing, "not there" }, []string{cause.RouteMissing}},
@@ -216,12 +214,14 @@ func TestJudge(t *testing.T) {
 		{"all but some ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,9000:9700 -j ACCEPT\nCOMMIT\n"), nil},
 		{"all but other ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,80 -j ACCEPT\nCOMMIT\n"), []string{cause.PortFiltered}},
 		{"xfrm", func(f *Facts) {
-			f.Blocks = []firewall.XfrmPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix(ofNode), Direction: "fwd"}}
+			f.Xfrm = []host.XfrmPolicy{{Blocks: true, Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix(ofNode), Direction: "fwd"}}
 		}, []string{cause.XfrmDrop}},
 		{"xfrm elsewhere", func(f *Facts) {
-			f.Blocks = []firewall.XfrmPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("10.0.0.0/8"), Direction: "fwd"}}
+			f.Xfrm = []host.XfrmPolicy{{Blocks: true, Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("10.0.0.0/8"), Direction: "fwd"}}
 		}, nil},
-		{"tc", func(f *Facts) { f.Traffic = map[string][]TrafficFilter{"vethx": {{Kind: "bpf", Ingress: true}}} }, []string{cause.TCDrop}},
+		{"tc", func(f *Facts) {
+			f.TC = map[string][]host.TCFilter{"vethx": {{Kind: "bpf", Side: "ingress", DropsAll: true}}}
+		}, []string{cause.TCDrop}},
 		{"masquerade", func(f *Facts) { f.Filters = firewall.Ruleset{} }, []string{cause.Masquerade}},
 		{"masquerade is not wanted", func(f *Facts) { f.Filters, f.Masquerade = firewall.Ruleset{}, false }, nil},
 		{"filters are not known", func(f *Facts) { f.Filters, f.FiltersRead = firewall.Ruleset{}, false }, nil},

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/chans"
@@ -47,12 +46,12 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	f.Network, f.Subnet, f.Tunnel = g.Wants.Network, g.Wants.Subnet, g.Wants.Tunnel.Device
 	f.Others, f.Own = g.Wants.Others, g.Wants.Own
 	c := &collector{f: &f, g: g}
-	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
-	if err != nil {
+	if err := f.openSnapshot(); err != nil {
 		return f, err
 	}
-	defer conn.Close()
-	c.conn = conn
+	defer f.Close()
+	defer f.IPv6.Close()
+	c.conn = f.Router
 	if err := c.look(ctx); err != nil {
 		return f, err
 	}
@@ -61,13 +60,11 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.doubt("routes to the outside", c.exits())
 	c.doubt("routes to containers", c.homeward())
 	c.sysctls()
-	c.doubt("filters", c.filters(ctx))
+	c.doubt("filters", f.ReadFilters(ctx))
 	c.doubt("addresses of other nodes", c.peerSources(ctx))
 	c.doubt("source routing", c.sourceRouting())
 	c.doubt("guard", c.guard(ctx))
 	c.doubt("allowed sources", c.ingress(ctx))
-	c.doubt("tc", c.traffic())
-	c.doubt("ipsec", c.ipsec())
 	c.doubt("arp", c.answers(ctx))
 	c.doubt("containers' neighbours", c.residents(ctx))
 	c.doubt("inside containers", c.insides(ctx))
@@ -80,10 +77,19 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	return f, ctx.Err()
 }
 
+// openSnapshot takes the IPv4 snapshot of the host. The caller must call f.Close.
+func (f *Facts) openSnapshot() error {
+	s, err := host.Open(-1, unix.AF_INET)
+	if err == nil {
+		f.Snapshot = *s
+	}
+	return err
+}
+
 type collector struct {
 	f    *Facts
 	g    Given
-	conn *nlx.Conn
+	conn host.Router
 }
 
 func (c *collector) doubt(what string, err error) {
@@ -100,11 +106,11 @@ func (c *collector) look(ctx context.Context) error {
 			if !chans.Sleep(ctx, settle) {
 				return ctx.Err()
 			}
+			if err := c.f.Refresh(); err != nil {
+				return err
+			}
 		}
-		var unread, noRoutes error
-		if c.f.Snapshot, unread = host.Read(c.conn); c.f.Links == nil {
-			return unread
-		}
+		var noRoutes error
 		all, err := netsetup.Look(-1)
 		if err != nil {
 			return err
@@ -121,7 +127,6 @@ func (c *collector) look(ctx context.Context) error {
 			c.f.Routes, c.f.Conditions, noRoutes = routes.Look(-1, c.g.Wants)
 		}
 		if try > 0 || !c.f.changes() {
-			c.doubt("kernel", unread)
 			c.doubt("routes", noRoutes)
 			return nil
 		}
@@ -259,8 +264,6 @@ func (c *collector) sysctls() {
 			c.f.Forwarding[name] = v != "0"
 		}
 	}
-	v, ok := host.Sysctl("bridge/bridge-nf-call-iptables")
-	c.f.BrNetfilter = ok && v == "1"
 	if v, ok := host.Sysctl("ipv4/neigh/default/gc_thresh3"); ok {
 		_, _ = fmt.Sscan(v, &c.f.Machine.NeighbourLimit) // 0: not known
 	}

@@ -12,7 +12,6 @@ import (
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/feature"
-	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/inuse"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/project/record"
@@ -101,16 +100,10 @@ type Facts struct {
 
 	SourceRouted []SourceRouted // published ports on uplinks with source rules
 
-	Filters        firewall.Ruleset
-	FiltersRead    bool // Filters are complete
 	Guard          netsetup.Guard
-	Sources        []NetworkSources // of the networks in which this node has a subnet
-	IngressMissing []string         // parts of the rules that enforce them
-	BrNetfilter    bool             // bridged packets go through iptables
-	Blocks         []firewall.XfrmPolicy
-	Allows         []firewall.XfrmPolicy      // IPsec policies that may override Blocks
-	Traffic        map[string][]TrafficFilter // by interface
-	Answers        map[netip.Addr][]string    // hardware addresses that answer for an address on the link; nil: nobody was asked
+	Sources        []NetworkSources        // of the networks in which this node has a subnet
+	IngressMissing []string                // parts of the rules that enforce them
+	Answers        map[netip.Addr][]string // hardware addresses that answer for an address on the link; nil: nobody was asked
 
 	IPv6    IPv6
 	Machine Machine

@@ -19,16 +19,6 @@ const (
 	guardLooksNoAgent = 2
 )
 
-// filters reads all packet filters. Those of which a part could not be read are not
-// judged.
-func (c *collector) filters(ctx context.Context) error {
-	rules, err := host.Filters(ctx, -1)
-	if err == nil {
-		c.f.Filters, c.f.FiltersRead = rules, true
-	}
-	return err
-}
-
 // peerSources learns what the firewall's rules depend on: from which addresses the cut-off peers call, and which ipsets
 // contain the addresses of peers and clients.
 func (c *collector) peerSources(ctx context.Context) (err error) {
@@ -58,12 +48,13 @@ func (c *collector) peerSources(ctx context.Context) (err error) {
 // down, or else the other firewalls. g needs this node's ports, the peer as its only peer, and that finding.
 func ExplainTunnel(ctx context.Context, g Given) cause.Finding {
 	f, silent := g.Facts, g.Tunnels[0]
-	if err := f.collectSnapshot(); err != nil {
+	if err := f.openSnapshot(); err != nil {
 		return silent
 	}
+	defer f.Close()
 	c := &collector{f: &f, g: g}
 	c.uplinks()
-	if err := c.filters(ctx); err != nil {
+	if err := f.ReadFilters(ctx); err != nil {
 		return silent
 	}
 	_ = c.peerSources(ctx) // Without a capture, the peer's last known address counts.

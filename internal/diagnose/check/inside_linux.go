@@ -55,9 +55,12 @@ func neighbourOf(a netip.Addr) netip.Addr {
 // false where the process has another namespace now.
 func (in *Inside) look(way netip.Addr) (there bool, err error) {
 	return in.enter(func(ns netns.NsHandle, conn *nlx.Conn) (there bool, err error) {
-		if in.Snapshot, err = host.Read(conn); err != nil {
+		s, err := host.Open(int(ns), unix.AF_INET)
+		if err != nil {
 			return false, err
 		}
+		s.Close()
+		in.Snapshot = *s
 		if in.Own, there = in.Link(in.Ifname); !there {
 			return false, nil
 		}

@@ -10,7 +10,6 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
 )
@@ -26,13 +25,11 @@ type IPv6 struct {
 
 	// The fields from here on are set by Collect.
 	host.Snapshot
-	Filters     firewall.Ruleset
-	FiltersRead bool
-	Forwarding  map[string]bool       // whether IPv6 is forwarded, by incoming interface
-	IgnoresRA   map[string]bool       // the uplinks that ignore router advertisements because forwarding is on
-	Routes      map[netip.Addr]string // the outgoing interface for each container and peer, or "" without a route
-	Insides     []IPv6Inside
-	IPv4Only    []IPv4Only
+	Forwarding map[string]bool       // whether IPv6 is forwarded, by incoming interface
+	IgnoresRA  map[string]bool       // the uplinks that ignore router advertisements because forwarding is on
+	Routes     map[netip.Addr]string // the outgoing interface for each container and peer, or "" without a route
+	Insides    []IPv6Inside
+	IPv4Only   []IPv4Only
 }
 
 // The method "only" returns the published ports that serve IPv6 but not IPv4.

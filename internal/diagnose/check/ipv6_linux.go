@@ -39,6 +39,7 @@ func (c *collector) ipv6(ctx context.Context) (err error) {
 	}
 	for attempt := 1; ; attempt++ {
 		if err := c.kernel6(); err != nil {
+			v.Close()
 			v.Snapshot = host.Snapshot{}
 			return err
 		}
@@ -51,8 +52,7 @@ func (c *collector) ipv6(ctx context.Context) (err error) {
 			return ctx.Err()
 		}
 	}
-	v.Filters, err = host.FiltersIPv6(ctx, -1)
-	v.FiltersRead = err == nil
+	err = v.ReadFilters(ctx)
 	if global, _ := c.f.globalAddress(); c.f.uplink6() == "" && !global.IsValid() {
 		c.f.Doubts = append(c.f.Doubts, cause.LimitIPv6Uplink+"this host has no IPv6 uplink, so its containers reach the outside by IPv4 only")
 	}
@@ -66,13 +66,16 @@ func isRepairedByAgent(f api.CheckFinding) bool {
 // kernel6 reads the addresses, routes, neighbours and sysctls of the host and the containers.
 func (c *collector) kernel6() (err error) {
 	v := &c.f.IPv6
-	if v.Snapshot, err = host.ReadFamily(c.conn, unix.AF_INET6); err != nil {
+	s, err := host.Open(-1, unix.AF_INET6)
+	if err != nil {
 		return err
 	}
+	v.Close()
+	v.Snapshot = *s
 	v.Forwarding, v.IgnoresRA, v.Routes, v.Insides = map[string]bool{}, map[string]bool{}, map[netip.Addr]string{}, nil
 	guests := c.f.guests6()
 	for _, name := range c.f.forwarders6(guests) {
-		if on, known := host.ForwardsIPv6(name); known {
+		if on, known := v.Forwards(name); known {
 			v.Forwarding[name] = on
 		}
 	}
@@ -105,14 +108,18 @@ func (c *collector) insides6() error {
 			continue
 		}
 		found := IPv6Inside{Who: in.Who, Address: in.IPv6Address}
-		there, err := in.enter(func(_ netns.NsHandle, conn *nlx.Conn) (bool, error) {
-			s, err := host.ReadFamily(conn, unix.AF_INET6)
+		there, err := in.enter(func(ns netns.NsHandle, _ *nlx.Conn) (bool, error) {
+			s, err := host.Open(int(ns), unix.AF_INET6)
+			if err != nil {
+				return false, err
+			}
+			defer s.Close()
 			own, there := s.Link(in.Ifname)
 			found.HasAddress = slices.ContainsFunc(s.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr() == in.IPv6Address })
 			found.HasRoute = slices.ContainsFunc(s.Tables, func(r nlx.TableRoute) bool {
 				return r.Index == own.Index && r.Via == netsetup.IPv6Gateway && r.Dst.Contains(in.IPv6Address)
 			})
-			found.HasNext = isStatic(s, netsetup.IPv6Gateway)
+			found.HasNext = isStatic(*s, netsetup.IPv6Gateway)
 			return there, err
 		})
 		switch {

@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/noderules/layout"
 	"stellar.io/stellar/internal/linux/tcfilter"
@@ -201,7 +202,7 @@ func (j *judgement) neighbours(from, to guest) {
 		return
 	}
 	j.meets(crossed, p)
-	if j.f.BrNetfilter {
+	if j.f.Sysctls.BridgeNetfilter {
 		p.In, p.Out = j.f.Bridge, j.f.Bridge
 		j.meets(bridged, p)
 	}
@@ -231,15 +232,15 @@ func (j *judgement) drops(m meeting, p firewall.Packet) (firewall.Finding, firew
 // others judges what is no packet filter by name and drops packets as well.
 func (j *judgement) others() {
 	f := j.f
-	for _, b := range f.Blocks {
-		if b.Direction == "fwd" && f.Network.IsValid() && b.Dst.Overlaps(f.Network) && b.Src.Overlaps(f.Network) && !f.exempt(b) {
+	for _, b := range f.Xfrm {
+		if b.Blocks && b.Direction == "fwd" && f.Network.IsValid() && b.Dst.Overlaps(f.Network) && b.Src.Overlaps(f.Network) && !f.exempt(b.XfrmPolicy) {
 			j.errorFix(cause.XfrmDrop, b.Dst.String(), fmt.Sprintf("an IPsec policy blocks forwarding from %s to %s", b.Src, b.Dst),
 				b.Except(f.Network, f.Network))
 		}
 	}
 	for _, e := range f.Endpoints {
-		for _, t := range f.Traffic[e.HostIfname] {
-			side := map[bool]string{true: "ingress", false: "egress"}[t.Ingress]
+		for _, t := range f.TC[e.HostIfname] {
+			side := t.Side
 			who := e.Owner.Namespace + "/" + e.Owner.ID
 			j.errorFix(cause.TCDrop, who, fmt.Sprintf("another program's tc filter (%s) may drop packets of %s at the %s of %s", t.Kind, who, side, e.HostIfname),
 				cause.FixTCFilter(tcfilter.DeleteCommand(e.HostIfname, side, t.Priority, t.Kind, t.Handle)))
@@ -256,7 +257,7 @@ const ownTable = "ip " + layout.Table
 
 // exempt reports whether an earlier policy allows all that b blocks between containers.
 func (f Facts) exempt(b firewall.XfrmPolicy) bool {
-	return slices.ContainsFunc(f.Allows, func(a firewall.XfrmPolicy) bool { return a.Overrides(b, f.Network, f.Network) })
+	return slices.ContainsFunc(f.Xfrm, func(a host.XfrmPolicy) bool { return !a.Blocks && !a.Partial && a.Overrides(b, f.Network, f.Network) })
 }
 
 // masquerades reports whether our own rule for the way out is there.

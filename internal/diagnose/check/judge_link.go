@@ -91,7 +91,7 @@ func (j *judgement) endpoints() {
 			j.routed(e, who)
 		}
 		mac := cmp.Or(f.MACs[e.Addr], netsetup.MACFor(e.Addr).String())
-		for _, n := range f.Entries {
+		for _, n := range f.FDB {
 			if n.MasterIndex == bridge.Index && n.State&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0 && n.LinkIndex != l.Index && n.HardwareAddr.String() == mac {
 				j.error(cause.FDB, who, fmt.Sprintf("a static entry of %s sends the frames of %s (%s) to %s instead of %s", f.Bridge, who, n.HardwareAddr, f.LinkName(n.LinkIndex), l.Name),
 					cause.FixFDB(mac, l.Name))

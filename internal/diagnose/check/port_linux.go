@@ -8,33 +8,21 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // CollectFilters reads only what the ports of this network namespace are judged by.
 func (f *Facts) CollectFilters(ctx context.Context) (err error) {
-	if err := f.collectSnapshot(); err != nil {
+	if err := f.openSnapshot(); err != nil {
 		return err
 	}
+	defer f.Close()
 	if some, err := host.FiltersArrivals(ctx); err != nil || !some {
 		return err
 	}
-	f.Filters, err = host.Filters(ctx, -1)
-	return err
-}
-
-func (f *Facts) collectSnapshot() error {
-	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	f.Snapshot, err = host.Read(conn)
-	return err
+	return f.ReadFilters(ctx)
 }
 
 // ClosedPort says what in this network namespace drops what comes from another node to a TCP port of this

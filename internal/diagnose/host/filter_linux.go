@@ -9,16 +9,11 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
-// Filters reads all IPv4 packet filters of the namespace ns, -1 is the calling thread's, as
-// their own programs list them. It goes on past what cannot be read; err is the first
-// problem.
+// Filters reads only the IPv4 firewall rules of the namespace ns. -1 is the calling thread's namespace.
 func Filters(ctx context.Context, ns int) (firewall.Ruleset, error) { return filters(ctx, ns, "ip") }
 
-// FiltersIPv6 is Filters for IPv6.
-func FiltersIPv6(ctx context.Context, ns int) (firewall.Ruleset, error) {
-	return filters(ctx, ns, "ip6")
-}
-
+// filters reads the firewall's rules of a family, "ip" or "ip6", as nft and iptables list them. It goes on past what
+// cannot be read, and returns the first error.
 func filters(ctx context.Context, ns int, family string) (rules firewall.Ruleset, err error) {
 	problem := func(e error) {
 		if err == nil {

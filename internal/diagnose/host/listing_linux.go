@@ -13,7 +13,7 @@ type sharedListing struct {
 
 type sharedListingKey struct{}
 
-// WithOneListing returns a context in which Filters and FiltersIPv6 list the host's nftables ruleset only once, and share
+// WithOneListing returns a context in which the snapshots of both families list the host's ruleset only once, and share
 // the result. A ban list can make that listing take seconds. Use the context for one inspection, because it does not
 // notice later changes of the rules.
 func WithOneListing(ctx context.Context) context.Context {

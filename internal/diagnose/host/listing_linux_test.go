@@ -30,8 +30,8 @@ func TestBanListIsListedOnce(t *testing.T) {
 	var rules firewall.Ruleset
 	err := ns.Do(func() (err error) {
 		ctx := WithOneListing(t.Context())
-		_, errIPv6 := FiltersIPv6(ctx, -1)
-		rules, err = Filters(ctx, -1)
+		_, errIPv6 := filters(ctx, -1, "ip6")
+		rules, err = filters(ctx, -1, "ip")
 		return errors.Join(err, errIPv6)
 	})
 	listed, readErr := os.ReadFile(calls)

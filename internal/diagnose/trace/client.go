@@ -19,8 +19,8 @@ func (p *path) client() {
 	f, c := p.f, p.f.Client
 	v := fine("connected by WireGuard, %s", f.Local.Address)
 	switch {
-	case !f.Host.HostEnd.Up:
-		v = broken(cause.WireGuard, cause.FixRestart(), "%s is missing or down", f.Host.HostEnd.Name)
+	case !f.link(f.HostIfname).Up():
+		v = broken(cause.WireGuard, cause.FixRestart(), "%s is missing or down", f.HostIfname)
 	case c.Closed.Code != "":
 		v = brokenFix(c.Closed.Code, c.Closed.Fix(), "%s", c.Closed.Message)
 	case c.Handshake.IsZero():

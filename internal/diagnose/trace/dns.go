@@ -12,7 +12,7 @@ import (
 // AsksDNS reports whether the trace should check DNS, which it does if the source is a local container. An IPv6 trace
 // skips the check, because containers query the DNS server over IPv4.
 func (f *Facts) AsksDNS() bool {
-	fromLocalContainer := f.Local.Kind == api.TraceContainer && !f.Answering && f.Host.HostEnd.Exists
+	fromLocalContainer := f.Local.Kind == api.TraceContainer && !f.Answering && f.link(f.HostIfname).Index != 0
 	return f.DNS.IsValid() && fromLocalContainer && !f.IPv6
 }
 
@@ -34,12 +34,12 @@ func Names(f *Facts) []api.TraceHop {
 	}
 	v := fine("nothing drops")
 	for _, protocol := range []string{"udp", "tcp"} {
-		query := firewall.Packet{Src: f.Local.Address, Dst: f.DNS, Protocol: protocol, Port: 53, DNS: true, Groups: f.Host.Groups, Cluster: []netip.Prefix{f.Network}}
+		query := firewall.Packet{Src: f.Local.Address, Dst: f.DNS, Protocol: protocol, Port: 53, DNS: true, Groups: f.Host.Groups(), Cluster: []netip.Prefix{f.Network}}
 		if !f.Network.Contains(f.Local.Address) {
 			query.Cluster = append(query.Cluster, f.Subnet)
 		}
 		hooks := []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "input"}}
-		if w := p.judge(f.Host.Filters, f.door(), query, hooks, cause.DNSUnreachable); w.state == api.TraceBroken {
+		if w := p.judge(f.Host.Filters, f.gatewayDev(), query, hooks, cause.DNSUnreachable); w.state == api.TraceBroken {
 			v = worst(v, brokenFix(w.code, w.fix, "the queries of %s are dropped: %s", f.Local, w.detail))
 		}
 	}

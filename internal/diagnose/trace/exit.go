@@ -32,14 +32,14 @@ func (p *path) toExit() {
 	case f.IPv6:
 		p.add(WhatExit, e.Node, broken(cause.Exit, "connect by IPv4", "network %s has the exit %s, which carries only IPv4", e.Network, e.Node))
 		return
-	case f.Host.Out.bad() || f.Host.Out.Dev != f.Tunnel.Device:
+	case !f.outRoute().Usable() || f.outRoute().Dev != f.Tunnel.Device:
 		p.add(whatHostRoute, f.Remote.Address.String(),
-			broken(cause.Exit, cause.FixRestart(), "network %s has the exit %s, but its route does not lead to %s: %s", e.Network, e.Node, f.Tunnel.Device, f.Host.Out))
+			broken(cause.Exit, cause.FixRestart(), "network %s has the exit %s, but its route does not lead to %s: %s", e.Network, e.Node, f.Tunnel.Device, f.outRoute()))
 		return
 	}
-	p.add(whatHostRoute, f.Remote.Address.String(), fine("%s", f.Host.Out))
-	p.forward(f.door(), f.Tunnel.Device)
-	p.uplink(f.Host.Uplink, "egress")
+	p.add(whatHostRoute, f.Remote.Address.String(), fine("%s", f.outRoute()))
+	p.forward(f.gatewayDev(), f.Tunnel.Device)
+	p.uplink(f.Uplink(), "egress")
 	p.add(whatTunnel, e.Node, f.Tunnel.verdict())
 	switch {
 	case p.broken(): // The probe has failed for the same cause.
@@ -85,11 +85,11 @@ func (r ExitRole) Hops(f *Facts) []api.TraceHop {
 	case !r.Admits:
 		p.add(WhatExit, f.Node, broken(cause.Exit, "stellar status", "node %s has not applied the setting yet", f.Node))
 	default:
-		p.forwarding(f.door())
+		p.forwarding(f.gatewayDev())
 		if p.hostRoute() {
-			p.forward(f.door(), f.Host.Uplink.Name)
-			p.forwarding(f.Host.Uplink.Name)
-			p.uplink(f.Host.Uplink, "egress")
+			p.forward(f.gatewayDev(), f.Uplink().Name)
+			p.forwarding(f.Uplink().Name)
+			p.uplink(f.Uplink(), "egress")
 		}
 		if !p.broken() {
 			p.add(WhatExit, f.Node, r.departure(f))
@@ -101,13 +101,13 @@ func (r ExitRole) Hops(f *Facts) []api.TraceHop {
 // departure names the source address that the remote end sees.
 func (r ExitRole) departure(f *Facts) verdict {
 	var source netip.Addr
-	if addrs := f.Host.Uplink.Addrs; len(addrs) > 0 {
+	if addrs := f.Host.AddrsOf(f.Uplink().Name); len(addrs) > 0 {
 		// Like the kernel's masquerade, prefer an address in the next hop's subnet.
-		source = addrs[max(0, slices.IndexFunc(addrs, func(a prefix) bool { return a.Contains(f.Host.HopAddr) }))].Addr()
+		source = addrs[max(0, slices.IndexFunc(addrs, func(a netip.Prefix) bool { return a.Contains(f.nextHopAddr()) }))].Addr()
 	}
 	switch {
 	case !source.IsValid():
-		return unknown("%s has no IPv4 address", orNothing(f.Host.Uplink.Name))
+		return unknown("%s has no IPv4 address", orNothing(f.Uplink().Name))
 	case !publish.IsPrivate(source):
 		return fine("leaves node %s as %s", f.Node, source)
 	case r.Advertised.Is4() && !publish.IsPrivate(r.Advertised):

@@ -6,6 +6,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/testx/fakehost"
 )
 
 func TestExitDeparture(t *testing.T) {
@@ -20,10 +21,10 @@ func TestExitDeparture(t *testing.T) {
 		{[]string{"10.0.0.5/24"}, "10.0.0.1", "192.0.2.1", "leaves node server as 192.0.2.1, if its provider translates 10.0.0.5 to that address"},
 		{[]string{"10.0.0.5/24"}, "10.0.0.1", "10.0.0.5", "leaves node server as 10.0.0.5, which a router translates"},
 	} {
-		f := &Facts{Node: "server", Host: Host{HopAddr: netip.MustParseAddr(c.nextHop)}}
-		for _, a := range c.uplink {
-			f.Host.Uplink.Addrs = append(f.Host.Uplink.Addrs, netip.MustParsePrefix(a))
-		}
+		h := fakehost.New()
+		h.AddLink("eth0", "device", wrongMAC, c.uplink...)
+		h.AddRoute("0.0.0.0/0 via " + c.nextHop + " dev eth0")
+		f := &Facts{Node: "server", Remote: api.TraceEnd{Address: addr("198.51.100.1")}, Host: h.Snapshot}
 		if got := (ExitRole{Advertised: netip.MustParseAddr(c.advertised)}).departure(f).detail; got != c.want {
 			t.Errorf("with %v: got %q, want %q", c.uplink, got, c.want)
 		}
@@ -42,12 +43,14 @@ func TestPathToExit(t *testing.T) {
 		{"silent", func(f *Facts) { f.Exit.Probe.Code = cause.ExitSilent }, cause.ExitSilent, "server"},
 		{"blocked", func(f *Facts) { f.Exit.Problem.Code = cause.Exit }, cause.Exit, ""},
 		{"IPv6", func(f *Facts) { f.IPv6 = true }, cause.Exit, ""},
-		{"without the routing rule", func(f *Facts) { f.Host.Out.Dev = "eth0" }, cause.Exit, ""},
+		{"without the routing rule", func(f *Facts) { onHost(f).ReplaceRoute("0.0.0.0/0 via 192.0.2.254 dev eth0") }, cause.Exit, ""},
 		{"without the tunnel", func(f *Facts) { f.Tunnel.Wrong.Code = cause.UDPFiltered }, cause.UDPFiltered, ""},
 	} {
-		p := &path{f: &Facts{
-			Exit: &Exit{Network: "mail", Node: "server"}, Tunnel: Tunnel{Device: "stellar-wg"}, Host: Host{Out: Route{Type: typeAway, Dev: "stellar-wg"}},
-		}}
+		p := &path{f: healthy("a")}
+		p.f.Exit, p.f.Tunnel = &Exit{Network: "mail", Node: "server"}, Tunnel{Device: "stellar-wg"}
+		p.f.Remote = api.TraceEnd{Kind: api.TraceOutside, Address: addr("198.51.100.1")}
+		onHost(p.f).AddLink("stellar-wg", "wireguard", wrongMAC)
+		onHost(p.f).ReplaceRoute("0.0.0.0/0 dev stellar-wg")
 		c.change(p.f)
 		p.toExit()
 		code := p.hops[len(p.hops)-1].Code

@@ -5,13 +5,16 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/diagnose/host"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// Facts are what one node knows of the way between an end that is on it and
-// another. They are as the kernel gave them, unjudged.
+// Facts describe one node's part of a path: what the cluster's state expects, and the snapshots of what the kernel has.
 type Facts struct {
 	Node          string
 	Local, Remote api.TraceEnd
@@ -76,9 +79,29 @@ type Facts struct {
 
 	Client   *Client // nil: Local is no WireGuard client
 	Endpoint Endpoint
-	Guest    *Guest // nil: Local is the host itself, or the container could not be entered
-	GuestErr string // why it could not be entered
-	Host     Host
+	// AgentDown is true if this node's agent does not run. Only check evaluates paths then.
+	AgentDown bool
+
+	Place
+	Host *host.Snapshot
+	// Container is nil if Local is no container, or if its namespace could not be read. ContainerErr then says why.
+	Container    *host.Snapshot
+	ContainerErr string
+	// Answers has the MAC addresses that answer ARP for the next hop. Asked is true if a request was sent.
+	Answers []string
+	Asked   bool
+}
+
+// Place locates the local end of a path on this node.
+type Place struct {
+	// NS is the container's network namespace, or -1. The caller keeps it open until it closes the facts.
+	NS                      int
+	PID                     int // of a process in NS, or 0
+	Ifname, HostIfname, MAC string
+	// RemoteIfname and RemoteMAC are set if the remote end is another container of this node.
+	RemoteIfname, RemoteMAC string
+	// ArrivalMAC is the address to which the other node sends, if that is known.
+	ArrivalMAC string
 }
 
 // Wall is what the cluster's networks say of the way; zero: both ends are in one, or no
@@ -106,162 +129,94 @@ type Endpoint struct {
 	Reason     string
 	RejectCode string
 	Name       string // that Docker or nerdctl has given it; "": none
-	// Of a container in several networks: that of this endpoint, and the interfaces of all.
-	Network    string
-	Interfaces []string
+	// Network is set if the container is in several networks. Siblings has its interfaces in the other networks.
+	Network  string
+	Siblings []string
 }
 
-// Link is an interface; the zero Link does not exist.
-type Link struct {
-	Name    string
-	Exists  bool
-	Up      bool
-	Carrier bool
-	MTU     int
-	MAC     string
-	Addrs   []netip.Prefix
-	Master  string // the bridge that it is a port of
-	// Of a port of a bridge.
-	Forwards, Isolated bool
-}
-
-// Route is the kernel's answer.
-type Route struct {
-	Err     string // it refuses, with this text; "": it does not
-	Invalid bool   // it refuses because of the packet's source
-	Dst     netip.Prefix
-	Via     netip.Addr
-	Routed  bool
-	Dev     string
-	Type    uint8
-	Table   uint32
-	Ours    bool
-}
-
-// Neigh is a neighbour entry.
-type Neigh struct {
-	Exists    bool
-	MAC       string
-	Failed    bool
-	Permanent bool
-	State     string // as ip(8) writes it
-}
-
-// TCFilter is a filter of traffic control that may drop.
-type TCFilter struct {
-	Certain bool
-	Text    string
-	Mend    string
-	Caveat  cause.Caveat // of Mend
-}
-
-// TC are the filters of an interface.
-type TC struct{ Ingress, Egress []TCFilter }
-
-// Guest is what the container's namespace holds.
-type Guest struct {
-	PID     int // of a process in it, 0: not known
-	Link    Link
-	Route   Route // to the remote end
-	HopAddr netip.Addr
-	Hop     Neigh // of the next hop, or of the remote end on link
-	Filters firewall.Ruleset
-	TC      TC
-}
-
-// Host is what the host's namespace holds.
-type Host struct {
-	HostEnd    Link // of the local container's veth
-	RemoteEnd  Link // of the remote container's, if it is on this node
-	Bridge     Link
-	MAC        string // of the local container
-	RemoteMAC  string // of the remote container on this node
-	LocalPort  string // where the bridge sends frames for MAC; "": not known to it
-	RemotePort string
-
-	Forwarding map[string]string // "1" or "0" by interface, for the family of the trace
-	RPFilter   map[string]int    // in force
-
-	// Out is the route of a packet from Local to Remote as it comes out of the
-	// container, Plain of one that the host itself sends, In of one from Remote to Local
-	// as it comes from the wire, Back the plain one to Local.
-	Out, Plain, In, Back Route
-	// Main is what the main table alone says of Remote.
-	Main Route
-	// ToNextHop is the route to NextHop.
-	ToNextHop Route
-	Rules     []Rule
-
-	DefaultLink string // see host.Snapshot.DefaultLink
-	Uplink      Link   // that Out leaves by, or else the one with HostIP
-	Arrival     Link   // that packets from Remote come in by
-	// Own has HostIP, and InOwn is as In, by it.
-	Own     Link
-	InOwn   Route
-	HopAddr netip.Addr
-	Hop     Neigh
-	Answers []string // who answers for HopAddr on the link
-	Asked   bool     // they were asked
-	// Resident is the neighbour entry of Local on the bridge, or on its host end.
-	Resident Neigh
-
-	Filters    firewall.Ruleset
-	BridgeCall bool // net.bridge.bridge-nf-call-iptables
-	TC         map[string]TC
-	Xfrm       []XfrmPolicy
-	MACs       []string
-	Groups     map[string]uint32 // of the interfaces
-}
-
-// Rule is a policy rule that is not one of the kernel's three.
-type Rule struct {
-	Priority uint32
-	Table    uint32
-}
-
-// XfrmPolicy is an IPsec policy.
-type XfrmPolicy struct {
-	firewall.XfrmPolicy
-	Allow bool // it blocks nothing, but may override a policy that does
-	Text  string
-	// Part: it selects by protocol or port, too.
-	Part bool
-}
-
-// door is the interface by which the host's IP meets the container: its own, or if that
-// is the remote end's, that one's.
-func (f *Facts) door() string {
+// gatewayDev returns the host's interface on which the container's packets arrive: the bridge, or the host's end of
+// the veth pair. If Local is the host, that container is Remote.
+func (f *Facts) gatewayDev() string {
 	switch {
 	case !f.Routed:
 		return f.BridgeName
 	case f.Local.Kind != api.TraceContainer:
-		return f.Host.RemoteEnd.Name
+		return f.RemoteIfname
 	}
-	return f.Host.HostEnd.Name
+	return f.HostIfname
 }
 
-// beyond is the interface that a packet to the remote end leaves the host by.
-func (f *Facts) beyond() string {
+// outDev returns the interface by which packets for Remote leave the host.
+func (f *Facts) outDev() string {
 	switch {
 	case f.RemoteBridge != "":
 		return f.RemoteBridge
 	case f.SameNode:
-		return f.Host.RemoteEnd.Name
+		return f.RemoteIfname
 	}
-	return f.Host.Uplink.Name
+	return f.Uplink().Name
 }
 
-// Has reports whether the container's interface has an address.
-func (g *Guest) Has(a netip.Addr) bool {
-	for _, p := range g.Link.Addrs {
-		if p.Addr() == a {
-			return true
+// link returns an interface of the host. Its index is 0 if it does not exist.
+func (f *Facts) link(name string) nlx.Link {
+	l, _ := f.Host.Link(name)
+	return l
+}
+
+// outRoute returns the host's route for Local's packets to Remote.
+func (f *Facts) outRoute() host.Route {
+	if f.Local.Kind != api.TraceContainer {
+		return f.Host.RouteTo(f.Remote.Address)
+	}
+	return f.Host.RouteFrom(f.gatewayDev(), f.Local.Address, f.Remote.Address)
+}
+
+// uplinkRoute is like outRoute, but falls back to the route of the host's own packets.
+func (f *Facts) uplinkRoute() host.Route {
+	if r := f.outRoute(); r.Err == nil && r.Type != 0 {
+		return r
+	}
+	return f.Host.RouteTo(f.Remote.Address)
+}
+
+// Uplink returns the interface by which packets leave for another machine. Without a route, it is the interface with
+// the node's address.
+func (f *Facts) Uplink() nlx.Link {
+	if f.SameNode {
+		return nlx.Link{}
+	}
+	if r := f.uplinkRoute(); r.Usable() && (r.Dev != f.gatewayDev() || f.Client != nil) {
+		return f.link(r.Dev)
+	}
+	return f.link(f.Host.LinkWith(f.HostIP))
+}
+
+// arrival returns the interface on which packets from another machine arrive.
+func (f *Facts) arrival() nlx.Link {
+	if f.SameNode {
+		return nlx.Link{}
+	}
+	if f.Tunnel.Device != "" {
+		return f.link(f.Tunnel.Device)
+	}
+	if f.ArrivalMAC != "" {
+		for _, l := range slices.Backward(f.Host.Links) {
+			if l.HardwareAddr.String() == f.ArrivalMAC && l.Group != noderules.LinkGroup && l.MasterIndex == 0 {
+				return l
+			}
 		}
 	}
-	return false
+	if f.Remote.Kind == api.TraceOutside {
+		return f.Uplink()
+	}
+	return f.link(f.Host.LinkWith(f.HostIP))
 }
 
-// inOwnSubnet reports whether an address is in the subnet of the container's interface.
-func (f *Facts) inOwnSubnet(a netip.Addr) bool {
-	return slices.ContainsFunc(f.Guest.Link.Addrs, func(p netip.Prefix) bool { return p.Contains(a) })
+// nextHopAddr returns the neighbour on the uplink to which the host sends. It is zero without one, as in a tunnel.
+func (f *Facts) nextHopAddr() netip.Addr {
+	r := f.uplinkRoute()
+	if f.SameNode || r.Type == unix.RTN_LOCAL || f.Tunnel.Device != "" {
+		return netip.Addr{}
+	}
+	return r.NextHop(f.Remote.Address)
 }

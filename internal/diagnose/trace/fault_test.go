@@ -2,14 +2,17 @@ package trace
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // faults are ways to break each kind of hop, and the one right cause.
@@ -21,82 +24,100 @@ var faults = []struct {
 	{"endpoint rejected", cause.Endpoint, there(func(f *Facts) {
 		f.Endpoint = Endpoint{Known: true, State: "rejected", Reason: "host network", RejectCode: "host-network"}
 	})},
-	{"endpoint gone", cause.Endpoint, there(func(f *Facts) { f.Endpoint, f.Guest, f.GuestErr = Endpoint{}, nil, "gone" })},
-	{"container not entered", "", there(func(f *Facts) { f.Guest, f.GuestErr = nil, "no process" })},
-	{"container interface missing", cause.ContainerLinkDown, there(func(f *Facts) { f.Guest.Link = Link{Name: "eth0"}; f.Guest.Route = refused("network is unreachable") })},
+	{"endpoint gone", cause.Endpoint, there(func(f *Facts) { f.Endpoint, f.Container, f.ContainerErr = Endpoint{}, nil, "gone" })},
+	{"container not entered", "", there(func(f *Facts) { f.Container, f.ContainerErr = nil, "no process" })},
+	{"container interface missing", cause.ContainerLinkDown, there(func(f *Facts) { inside(f).DelLink("eth0") })},
 	{"container interface down", cause.ContainerLinkDown, there(func(f *Facts) {
-		f.Guest.Link.Up, f.Guest.Link.Carrier, f.Guest.Route, f.Guest.HopAddr = false, false, refused("network is unreachable"), netip.Addr{}
-		f.Host.HostEnd.Carrier, f.Host.HostEnd.Forwards = false, false
+		inside(f).SetDown("eth0")
+		onHost(f).LoseCarrier("vetha1")
 	})},
-	{"container address", cause.ContainerAddress, there(func(f *Facts) {
-		f.Guest.Link.Addrs, f.Guest.Route, f.Guest.HopAddr = nil, refused("network is unreachable"), netip.Addr{}
-	})},
-	{"container hardware address", cause.ContainerMAC, there(func(f *Facts) { f.Guest.Link.MAC = "02:00:00:00:00:99" })},
-	{"container hardware address at the peer", cause.ContainerMAC, far(func(f *Facts) { f.Guest.Link.MAC = "02:00:00:00:00:99" })},
-	{"container hardware address, which is not known", "", there(func(f *Facts) { f.Host.MAC = "" })},
+	{"container address", cause.ContainerAddress, there(func(f *Facts) { inside(f).FlushAddrs("eth0") })},
+	{"container hardware address", cause.ContainerMAC, there(func(f *Facts) { inside(f).SetMAC("eth0", wrongMAC) })},
+	{"container hardware address at the peer", cause.ContainerMAC, far(func(f *Facts) { inside(f).SetMAC("eth0", wrongMAC) })},
+	{"container hardware address, which is not known", "", there(func(f *Facts) { f.MAC = "" })},
 	{"container tc", cause.TCDrop, there(func(f *Facts) {
-		f.Guest.TC.Egress = []TCFilter{{Certain: true, Text: "egress of eth0, pref 1, matchall", Mend: "tc filter del dev eth0 egress pref 1"}}
+		f.Container.TC = map[string][]host.TCFilter{"eth0": {{Side: "egress", Priority: 1, Kind: "matchall", DropsAll: true}}}
 	})},
-	{"container route", cause.ContainerRoute, there(func(f *Facts) { f.Guest.Route, f.Guest.HopAddr = refused("network is unreachable"), netip.Addr{} })},
-	{"container route elsewhere", cause.ContainerRoute, there(func(f *Facts) { f.Guest.Route = via("0.0.0.0/0", "10.0.0.1", "eth1") })},
+	{"container route", cause.ContainerRoute, there(func(f *Facts) { inside(f).DelRoute("0.0.0.0/0") })},
+	{"container route elsewhere", cause.ContainerRoute, there(func(f *Facts) {
+		inside(f).AddLink("eth1", "veth", wrongMAC, "10.0.0.2/24")
+		inside(f).ReplaceRoute("0.0.0.0/0 via 10.0.0.1 dev eth1")
+	})},
 	{"container route elsewhere, to an isolated network", cause.NetworkApart, there(func(f *Facts) {
-		f.Guest.Route = via("0.0.0.0/0", "10.0.0.1", "eth1")
+		inside(f).AddLink("eth1", "veth", wrongMAC, "10.0.0.2/24")
+		inside(f).ReplaceRoute("0.0.0.0/0 via 10.0.0.1 dev eth1")
 		f.Wall = Wall{Rule: "networks front and back are isolated", Fix: cause.Fix{Text: "stellar network allow front back"}}
 	})},
-	{"container filter", cause.ContainerFilter, there(func(f *Facts) { f.Guest.Filters = dropping("inet", "output") })},
-	{"container filter on the way in", cause.ContainerFilter, far(func(f *Facts) { f.Guest.Filters = dropping("ip", "input") })},
-	{"container neighbour", cause.ContainerNeighbour, there(func(f *Facts) { f.Guest.Hop.MAC, f.Guest.Hop.State = "02:00:00:00:00:99", "permanent" })},
-	{"host end missing", cause.HostLinkDown, there(func(f *Facts) { f.Host.HostEnd = Link{Name: "vetha1"} })},
-	{"host end down", cause.HostLinkDown, there(func(f *Facts) { f.Host.HostEnd.Up, f.Guest.Link.Carrier = false, false })},
-	{"host end out of the bridge", cause.HostLinkBridge, there(func(f *Facts) { f.Host.HostEnd.Master = "" })},
-	{"host end blocked", cause.HostLinkBridge, there(func(f *Facts) { f.Host.HostEnd.Forwards = false })},
+	{"container filter", cause.ContainerFilter, there(func(f *Facts) { f.Container.Filters = dropping("inet", "output") })},
+	{"container filter on the way in", cause.ContainerFilter, far(func(f *Facts) { f.Container.Filters = dropping("ip", "input") })},
+	{"container neighbour", cause.ContainerNeighbour, there(func(f *Facts) {
+		inside(f).SetNeighbour("eth0", "172.16.0.1", wrongMAC, unix.NUD_PERMANENT)
+	})},
+	{"host end missing", cause.HostLinkDown, there(func(f *Facts) { onHost(f).DelLink("vetha1") })},
+	{"host end down", cause.HostLinkDown, there(func(f *Facts) {
+		onHost(f).SetDown("vetha1")
+		inside(f).LoseCarrier("eth0")
+	})},
+	{"host end out of the bridge", cause.HostLinkBridge, there(func(f *Facts) { onHost(f).Dev("vetha1").MasterIndex = 0 })},
+	{"host end blocked", cause.HostLinkBridge, there(func(f *Facts) { onHost(f).Dev("vetha1").Forwarding = false })},
 	{"host end tc", cause.TCDrop, there(func(f *Facts) {
-		f.Host.TC = map[string]TC{"vetha1": {Ingress: []TCFilter{{Certain: true, Text: "ingress of vetha1, pref 49152, bpf", Mend: "tc filter del dev vetha1 ingress pref 49152"}}}}
+		f.Host.TC = map[string][]host.TCFilter{"vetha1": {{Side: "ingress", Priority: 49152, Kind: "bpf", DropsAll: true}}}
 	})},
 	{"a program of tc that cannot be judged", "", there(func(f *Facts) {
-		f.Host.TC = map[string]TC{"vetha1": {Ingress: []TCFilter{{Certain: false, Text: "ingress of vetha1, pref 1, bpf cil_from", Mend: "tc filter del dev vetha1 ingress pref 1"}}}}
+		f.Host.TC = map[string][]host.TCFilter{"vetha1": {{Side: "ingress", Priority: 1, Kind: "bpf", Name: "cil_from", MayDrop: true}}}
 	})},
-	{"bridge missing", cause.BridgeMissing, there(func(f *Facts) { f.Host.Bridge = Link{Name: "stellar0"}; f.Host.HostEnd.Master = "stellar0" })},
-	{"bridge down", cause.BridgeDown, there(func(f *Facts) { f.Host.Bridge.Up = false })},
-	{"bridge without the gateway", cause.BridgeDown, there(func(f *Facts) { f.Host.Bridge.Addrs = nil })},
-	{"bridge table", cause.FDB, far(func(f *Facts) { f.Host.LocalPort = "vethb9" })},
+	{"bridge missing", cause.BridgeMissing, there(func(f *Facts) { onHost(f).DelLink("stellar0") })},
+	{"bridge down", cause.BridgeDown, there(func(f *Facts) { onHost(f).Dev("stellar0").Flags = 0 })},
+	{"bridge without the gateway", cause.BridgeDown, there(func(f *Facts) { f.Host.Addrs = f.Host.Addrs[:1] })},
+	{"bridge table", cause.FDB, far(func(f *Facts) {
+		onHost(f).AddLink("vethb9", "veth", wrongMAC)
+		onHost(f).SetMaster("vethb9", "stellar0")
+		onHost(f).SetFDB(f.MAC, "vethb9")
+	})},
 	{"bridge filter", cause.BridgeDrop, there(func(f *Facts) { f.Host.Filters.Append(dropping("bridge", "input")) })},
 	{"bridge filter on the way in", cause.BridgeDrop, far(func(f *Facts) { f.Host.Filters.Append(dropping("bridge", "output")) })},
-	{"forwarding", cause.Forwarding, there(func(f *Facts) { f.Host.Forwarding["stellar0"] = "0"; f.Host.Out = refused("no route to host") })},
-	{"forwarding on the way in", cause.Forwarding, far(func(f *Facts) { f.Host.Forwarding["eth0"] = "0"; f.Host.In = refused("no route to host") })},
-	{"route missing", cause.RouteMissing, there(func(f *Facts) {
-		f.Host.Out, f.Host.Plain, f.Host.Main = refused("no route to host"), refused("no route to host"), Route{Dst: block("172.16.0.0/12"), Type: 7, Ours: true, Table: tableMain}
+	{"forwarding", cause.Forwarding, there(func(f *Facts) {
+		onHost(f).Dev("stellar0").IPv4[nlx.ConfForwarding] = 0
 	})},
+	{"forwarding on the way in", cause.Forwarding, far(func(f *Facts) {
+		onHost(f).Dev("eth0").IPv4[nlx.ConfForwarding] = 0
+	})},
+	{"route missing", cause.RouteMissing, there(func(f *Facts) { onHost(f).DelRoute("172.16.4.0/22") })},
 	{"route to a former address", cause.RouteMissing, there(func(f *Facts) {
-		r := ours(via("172.16.4.0/22", "192.0.2.7", "eth0"))
-		f.Host.Out, f.Host.Plain, f.Host.Main, f.Host.HopAddr = r, r, r, r.Via
+		onHost(f).ReplaceRoute("172.16.4.0/22 via 192.0.2.7 dev eth0 proto stellar")
 	})},
 	{"route of somebody else", cause.RouteForeign, there(func(f *Facts) {
-		r := via("172.16.4.0/24", "192.0.2.254", "eth0")
-		f.Host.Out, f.Host.Plain, f.Host.Main = r, r, r
+		onHost(f).AddRoute("172.16.4.0/24 via 192.0.2.254 dev eth0")
 	})},
 	{"blackhole of somebody else", cause.RouteForeign, there(func(f *Facts) {
-		f.Host.Out, f.Host.Main = refused("invalid argument"), Route{Dst: block("172.16.4.0/24"), Type: 6, Table: tableMain}
+		onHost(f).AddRoute("172.16.4.0/24 type blackhole")
 	})},
 	{"policy rule", cause.RouteRule, there(func(f *Facts) {
-		f.Host.Out, f.Host.Rules = via("0.0.0.0/0", "10.99.0.1", "vpn0"), []Rule{{90, 51820}, {100, 7}}
-		f.Host.Out.Table = 51820
+		onHost(f).AddLink("vpn0", "tuntap", wrongMAC)
+		onHost(f).AddRoute("0.0.0.0/0 via 10.99.0.1 dev vpn0 table 51820")
+		onHost(f).AddRuleFrom(90, "172.16.0.0/22", 51820)
+		onHost(f).AddRule(100, 7)
 	})},
-	{"policy rule that refuses", cause.RouteRule, there(func(f *Facts) { f.Host.Out, f.Host.Rules = refused("no route to host"), []Rule{{100, 100}} })},
+	{"policy rule that refuses", cause.RouteRule, there(func(f *Facts) {
+		onHost(f).AddRoute("0.0.0.0/0 type unreachable table 100")
+		onHost(f).AddRuleFrom(100, "172.16.0.0/22", 100)
+	})},
 	{"not adjacent", cause.NotAdjacent, there(func(f *Facts) {
-		f.Host.Out, f.Host.Main = refused("no route to host"), Route{Dst: block("172.16.0.0/12"), Type: 7, Ours: true}
-		f.Host.ToNextHop = via("192.0.2.2/32", "192.0.2.254", "eth0")
+		onHost(f).DelRoute("172.16.4.0/22")
+		onHost(f).AddRoute("192.0.2.2/32 via 192.0.2.254 dev eth0")
 	})},
 	{"source refused", cause.RPFilter, there(func(f *Facts) {
-		f.Host.Out, f.Host.RPFilter["stellar0"] = Route{Err: "invalid argument", Invalid: true}, strict
+		onHost(f).Dev("stellar0").IPv4[nlx.ConfRPFilter] = 1
+		onHost(f).AddRoute("172.16.0.2/32 dev eth0")
 	})},
 	{"policy rule to a blackhole", cause.RouteRule, there(func(f *Facts) {
-		f.Host.Out, f.Host.Plain, f.Host.Rules = Route{Err: "invalid argument", Invalid: true}, Route{Err: "invalid argument", Invalid: true}, []Rule{{100, 100}}
+		onHost(f).AddRoute("172.16.4.0/22 type blackhole table 100")
+		onHost(f).AddRule(100, 100)
 	})},
 	{"reverse path filter, another interface answers", cause.RPFilter, far(func(f *Facts) {
-		f.Host.Own, f.Host.Arrival = f.Host.Arrival, up("corp0", "52:54:00:00:00:b9")
-		f.Host.InOwn, f.Host.RPFilter["eth0"] = Route{Err: "invalid cross-device link", Invalid: true}, strict
-		f.Host.Forwarding["corp0"], f.Host.In, f.Host.Plain.Dev = "0", refused("no route to host"), "corp0"
+		replyByOtherLink(f)
+		onHost(f).Dev("corp0").IPv4[nlx.ConfForwarding] = 0
+		f.ArrivalMAC = "52:54:00:00:00:b9"
 	})},
 	{"forward filter", cause.ForwardDrop, there(func(f *Facts) { f.Host.Filters.Append(dropping("inet", "forward")) })},
 	{"forward filter at the peer", cause.ForwardDrop, far(func(f *Facts) { f.Host.Filters.Append(dropping("ip", "forward")) })},
@@ -105,10 +126,13 @@ var faults = []struct {
 	})},
 	{"filters that cannot be read", "", there(func(f *Facts) { f.Host.Filters = firewall.Ruleset{Doubts: []string{"nft is not installed"}} })},
 	{"IPsec", cause.XfrmDrop, there(func(f *Facts) {
-		f.Host.Xfrm = parseXfrm("src 0.0.0.0/0 dst 172.16.8.0/22 \n\tdir fwd action block priority 0 ptype main \nsrc 0.0.0.0/0 dst 172.16.4.0/22 \n\tdir fwd action block priority 0 ptype main \n")
+		f.Host.Xfrm = []host.XfrmPolicy{
+			{Src: block("0.0.0.0/0"), Dst: block("172.16.8.0/22"), Direction: "fwd", Blocks: true},
+			{Src: block("0.0.0.0/0"), Dst: block("172.16.4.0/22"), Direction: "fwd", Blocks: true},
+		}
 	})},
 	{"IPsec for one protocol", "", there(func(f *Facts) {
-		f.Host.Xfrm = parseXfrm("src 0.0.0.0/0 dst 172.16.4.0/22 proto tcp \n\tdir fwd action block priority 0 ptype main \n")
+		f.Host.Xfrm = []host.XfrmPolicy{{Src: block("0.0.0.0/0"), Dst: block("172.16.4.0/22"), Direction: "fwd", Blocks: true, Partial: true}}
 	})},
 	{"masquerade inside", "", there(func(f *Facts) {
 		f.Host.Filters = firewall.ParseIptables("iptables-nft", "*nat\n:POSTROUTING ACCEPT [0:0]\n-A POSTROUTING -o eth0 -j MASQUERADE\nCOMMIT\n")
@@ -118,60 +142,61 @@ var faults = []struct {
 		return wayOut(func(f *Facts) { f.Host.Filters, f.Masquerade = firewall.Ruleset{}, false })
 	}},
 	{"default route", cause.DefaultRoute, func() api.Trace {
-		return wayOut(func(f *Facts) {
-			r := refused("network is unreachable")
-			f.Host.Out, f.Host.Plain, f.Host.Main, f.Host.HopAddr = r, r, r, netip.Addr{}
-		})
+		return wayOut(func(f *Facts) { onHost(f).DelRoute("0.0.0.0/0") })
 	}},
 	{"router silent", cause.PeerUnreachable, func() api.Trace {
-		return wayOut(func(f *Facts) { f.Host.Answers, f.Host.Hop = nil, Neigh{Exists: true, Failed: true, State: "failed"} })
+		return wayOut(func(f *Facts) {
+			f.Answers = nil
+			onHost(f).SetNeighbour("eth0", "192.0.2.254", wrongMAC, unix.NUD_FAILED)
+		})
 	}},
 	{"uplink down", cause.UplinkDown, func() api.Trace {
 		a := healthy("a")
-		a.Host.Uplink.Up, a.Host.Uplink.Carrier = false, false
-		a.Host.Arrival = a.Host.Uplink
-		a.Host.Out, a.Host.Plain, a.Host.ToNextHop, a.Host.HopAddr = refused("no route to host"), refused("no route to host"), refused("network is unreachable"), netip.Addr{}
-		a.Host.Main = Route{Dst: block("172.16.0.0/12"), Type: 7, Ours: true}
+		onHost(a).SetDown("eth0")
 		return Join(a.Local, a.Remote, Side(a), nil, &Silence{Text: "i/o timeout"})
 	}},
-	{"uplink without a carrier", cause.UplinkDown, there(func(f *Facts) { f.Host.Uplink.Carrier, f.Host.Arrival.Carrier = false, false })},
-	{"uplink mtu", cause.PathMTU, there(func(f *Facts) { f.Host.Uplink.MTU = 1400 })},
+	{"uplink without a carrier", cause.UplinkDown, there(func(f *Facts) { onHost(f).LoseCarrier("eth0") })},
+	{"uplink mtu", cause.PathMTU, there(func(f *Facts) { onHost(f).Dev("eth0").MTU = 1400 })},
 	{"uplink filter", cause.IngressDrop, far(func(f *Facts) { f.Host.Filters.Append(dropping("netdev", "ingress")) })},
 	{"neighbour by hand", cause.Neighbour, there(func(f *Facts) {
-		f.Host.Hop = Neigh{Exists: true, MAC: "02:00:00:00:00:99", Permanent: true, State: "permanent"}
+		onHost(f).SetNeighbour("eth0", "192.0.2.2", wrongMAC, unix.NUD_PERMANENT)
 	})},
 	{"neighbour by hand, peer silent", cause.Neighbour, silent(false, func(f *Facts) {
-		f.Host.Hop = Neigh{Exists: true, MAC: "02:00:00:00:00:99", Permanent: true, State: "permanent"}
+		onHost(f).SetNeighbour("eth0", "192.0.2.2", wrongMAC, unix.NUD_PERMANENT)
 	})},
-	{"address twice", cause.AddressDuplicate, there(func(f *Facts) { f.Host.Answers = append(f.Host.Answers, "02:00:00:00:00:99") })},
-	{"address twice, peer silent", cause.AddressDuplicate, silent(true, func(f *Facts) { f.Host.Answers = append(f.Host.Answers, "02:00:00:00:00:99") })},
-	{"another machine has the address", cause.AddressDuplicate, there(func(f *Facts) { f.Host.Hop.MAC, f.Host.Answers = "02:00:00:00:00:99", nil; f.Host.Asked = false })},
-	{"two interfaces of the peer answer", "", there(func(f *Facts) { f.Host.Answers = append(f.Host.Answers, "02:75:00:00:00:b0") })},
-	{"peer's host silent", cause.PeerUnreachable, silent(false, func(f *Facts) { f.Host.Answers = nil })},
+	{"address twice", cause.AddressDuplicate, there(func(f *Facts) { f.Answers = append(f.Answers, "02:00:00:00:00:99") })},
+	{"address twice, peer silent", cause.AddressDuplicate, silent(true, func(f *Facts) { f.Answers = append(f.Answers, "02:00:00:00:00:99") })},
+	{"another machine has the address", cause.AddressDuplicate, there(func(f *Facts) {
+		onHost(f).SetNeighbour("eth0", "192.0.2.2", wrongMAC, unix.NUD_REACHABLE)
+		f.Answers, f.Asked = nil, false
+	})},
+	{"two interfaces of the peer answer", "", there(func(f *Facts) { f.Answers = append(f.Answers, "02:75:00:00:00:b0") })},
+	{"peer's host silent", cause.PeerUnreachable, silent(false, func(f *Facts) { f.Answers = nil })},
 	{"peer's agent dead", cause.AgentDown, silent(true, func(*Facts) {})},
 	{"peer silent, why is not known", "", silent(false, func(*Facts) {})},
-	{"reverse path filter", cause.RPFilter, far(func(f *Facts) {
-		f.Host.In, f.Host.RPFilter["eth0"] = Route{Err: "invalid cross-device link", Invalid: true}, 1
-		f.Host.Plain.Dev = "corp0"
-	})},
+	{"reverse path filter", cause.RPFilter, far(replyByOtherLink)},
 	{"own subnet used otherwise", cause.RangeOverlap, far(func(f *Facts) {
-		f.Host.In, f.Host.Back = onLink("172.16.4.0/24", "corp0"), onLink("172.16.4.0/24", "corp0")
+		onHost(f).AddLink("corp0", "device", "52:54:00:00:00:b9", "172.16.4.9/24")
 	})},
 	{"resident by hand", cause.Neighbour, far(func(f *Facts) {
-		f.Host.Resident = Neigh{Exists: true, MAC: "02:00:00:00:00:99", Permanent: true, State: "permanent"}
+		onHost(f).SetNeighbour("stellar0", "172.16.4.2", wrongMAC, unix.NUD_PERMANENT)
 	})},
-	{"resident twice", cause.AddressDuplicate, far(func(f *Facts) { f.Host.Resident.MAC = "02:00:00:00:00:99" })},
+	{"resident twice", cause.AddressDuplicate, far(func(f *Facts) {
+		onHost(f).SetNeighbour("stellar0", "172.16.4.2", wrongMAC, unix.NUD_STALE)
+	})},
 	{"host filter", cause.HostFilter, func() api.Trace { return ownHost(func(_, h *Facts) { h.Host.Filters = dropping("inet", "input") }) }},
-	{"switched: bridge table", cause.FDB, func() api.Trace { return switched(func(a, _ *Facts) { a.Host.RemotePort = "vetha1" }) }},
+	{"switched: bridge table", cause.FDB, func() api.Trace {
+		return switched(func(a, b *Facts) { onHost(a).SetFDB(b.MAC, "vetha1") })
+	}},
 	{"switched: isolated", cause.BridgeDrop, func() api.Trace {
-		return switched(func(a, _ *Facts) { a.Host.HostEnd.Isolated, a.Host.RemoteEnd.Isolated = true, true })
+		return switched(func(a, _ *Facts) {
+			onHost(a).Dev("vetha1").Isolated, onHost(a).Dev("vetha2").Isolated = true, true
+		})
 	}},
 	{"switched: br_netfilter", cause.BrNetfilter, func() api.Trace {
-		return switched(func(a, b *Facts) {
-			for _, f := range []*Facts{a, b} {
-				f.Host.BridgeCall = true
-				f.Host.Filters.Append(firewall.ParseIptables("iptables-nft", "*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i stellar0 -o stellar0 -j DROP\nCOMMIT\n"))
-			}
+		return switched(func(a, _ *Facts) {
+			a.Host.Sysctls.BridgeNetfilter = true
+			a.Host.Filters.Append(firewall.ParseIptables("iptables-nft", "*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i stellar0 -o stellar0 -j DROP\nCOMMIT\n"))
 		})
 	}},
 	{"switched: the same rule without br_netfilter", "", func() api.Trace {
@@ -179,11 +204,24 @@ var faults = []struct {
 			a.Host.Filters.Append(firewall.ParseIptables("iptables-nft", "*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i stellar0 -o stellar0 -j DROP\nCOMMIT\n"))
 		})
 	}},
-	{"switched: hardware address", cause.ContainerMAC, func() api.Trace { return switched(func(_, b *Facts) { b.Guest.Link.MAC = "02:00:00:00:00:99" }) }},
-	{"switched: neighbour", cause.ContainerNeighbour, func() api.Trace { return switched(func(a, _ *Facts) { a.Guest.Hop.MAC = "02:00:00:00:00:99" }) }},
+	{"switched: hardware address", cause.ContainerMAC, func() api.Trace {
+		return switched(func(_, b *Facts) { inside(b).SetMAC("eth0", wrongMAC) })
+	}},
+	{"switched: neighbour", cause.ContainerNeighbour, func() api.Trace {
+		return switched(func(a, _ *Facts) {
+			inside(a).SetNeighbour("eth0", "172.16.0.3", wrongMAC, unix.NUD_REACHABLE)
+		})
+	}},
 	{"probe: the path's mtu", cause.PathMTU, probing(api.TraceProbe{Sent: 20, Received: 20, RTT: 0.2, PathMTU: 1400, MTU: 1500})},
 	{"probe: all lost", cause.PacketsLost, probing(api.TraceProbe{Sent: 20, MTU: 1500, Vanished: "last seen at eth0 on a, not at eth0 on b"})},
 	{"probe: some lost", "", probing(api.TraceProbe{Sent: 20, Received: 17, PathMTU: 1500, MTU: 1500})},
+}
+
+// replyByOtherLink makes node b route a's subnet by a second interface, and filter the first one strictly.
+func replyByOtherLink(f *Facts) {
+	onHost(f).AddLink("corp0", "device", "52:54:00:00:00:b9")
+	onHost(f).ReplaceRoute("172.16.0.0/22 via 192.0.2.1 dev corp0 proto stellar")
+	onHost(f).Dev("eth0").IPv4[nlx.ConfRPFilter] = 1
 }
 
 // there breaks the sender's side, far the other.
@@ -255,11 +293,11 @@ func TestTwoFaults(t *testing.T) {
 	t.Parallel()
 	golden(t, "two-faults", draw(across(func(a, b *Facts) {
 		b.Host.Filters.Append(dropping("inet", "forward"))
-		a.Guest.Hop.MAC, a.Guest.Hop.State = "02:00:00:00:00:99", "permanent"
+		inside(a).SetNeighbour("eth0", "172.16.0.1", wrongMAC, unix.NUD_PERMANENT)
 	})))
 	golden(t, "two-faults-one-side", draw(across(func(_, b *Facts) {
-		b.Host.Forwarding["eth0"], b.Host.In = "0", refused("no route to host")
-		b.Guest.Filters = dropping("inet", "input")
+		onHost(b).Dev("eth0").IPv4[nlx.ConfForwarding] = 0
+		b.Container.Filters = dropping("inet", "input")
 	})))
 }
 

@@ -8,39 +8,11 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/tcfilter"
 )
-
-// hostEnd is the host's side of the container's veth.
-func (p *path) hostEnd() {
-	f, l := p.f, p.f.Host.HostEnd
-	var v verdict
-	switch {
-	case l.Name == "":
-		v = unknown("not known")
-	case !l.Exists:
-		v = broken(cause.HostLinkDown, p.repair(), "%s does not exist", l.Name)
-	case !l.Up:
-		v = broken(cause.HostLinkDown, p.repair(), "%s is down", l.Name)
-	case f.Routed && l.Master != "":
-		v = broken(cause.HostLinkBridge, cause.FixEnslaved(l.Name), "%s is a port of %s: the container's packets do not reach the host", l.Name, l.Master)
-	case !f.Routed && l.Master != f.BridgeName:
-		v = broken(cause.HostLinkBridge, p.repair(), "%s is not a port of %s", l.Name, f.BridgeName)
-	case !l.Carrier:
-		v = unknown("%s has no carrier: the container's end is down", l.Name)
-	case f.Routed:
-		v = fine("up")
-	case !l.Forwards:
-		v = broken(cause.HostLinkBridge, fmt.Sprintf("bridge link set dev %s state 3", l.Name), "%s, a port of %s, is not in the forwarding state", l.Name, f.BridgeName)
-	case f.Switched && l.Isolated && f.Host.RemoteEnd.Isolated:
-		v = broken(cause.BridgeDrop, fmt.Sprintf("bridge link set dev %s isolated off", l.Name), "%s and %s are isolated from each other", l.Name, f.Host.RemoteEnd.Name)
-	default:
-		v = fine("up, port of %s", f.BridgeName)
-	}
-	tc := f.Host.TC[l.Name]
-	in := p.judge(f.Host.Filters, l.Name, p.packet(l.Name, l.Name), []firewall.Hook{{Family: "netdev", Name: "ingress"}, {Family: "netdev", Name: "egress"}}, cause.IngressDrop)
-	p.add(whatHostEnd, l.Name, worst(v, in, p.tc(tc.Ingress, "receives from the container"), p.tc(tc.Egress, "sends to the container")))
-}
 
 // packet is the one that leaves the local end.
 func (p *path) packet(in, out string) firewall.Packet {
@@ -55,59 +27,23 @@ func (p *path) reply(in, out string) firewall.Packet {
 // except adds what is known of the interfaces, and what a command that mends a firewall
 // lets through.
 func (p *path) except(pkt firewall.Packet) firewall.Packet {
-	pkt.Groups, pkt.Label = p.f.Host.Groups, p.label
+	pkt.Groups, pkt.Label = p.f.Host.Groups(), p.label
 	pkt.Cluster = []netip.Prefix{p.f.Network, p.f.Subnet, p.f.PeerSubnet}
 	return pkt
-}
-
-// bridge reports whether there is one.
-func (p *path) bridge() bool {
-	f, l := p.f, p.f.Host.Bridge
-	var v verdict
-	switch has := slices.ContainsFunc(l.Addrs, func(a prefix) bool { return a.Addr() == f.Gateway }); {
-	case !l.Exists:
-		v = broken(cause.BridgeMissing, cause.FixRestart(), "%s does not exist", f.BridgeName)
-	case !l.Up:
-		v = broken(cause.BridgeDown, cause.FixLinkDown(f.BridgeName), "%s is down", f.BridgeName)
-	case f.IPv6: // no interface has the gateway's address
-		v = fine("up")
-	case !has && !f.Switched:
-		v = broken(cause.BridgeDown, cause.FixRestart(), "%s lacks the gateway's address %s", f.BridgeName, f.Gateway)
-	default:
-		v = fine("up, %s", f.Gateway)
-	}
-	p.add(whatBridge, f.BridgeName, v)
-	return l.Exists
-}
-
-// table is where the bridge sends frames for a container.
-func (p *path) table(mac, port, want string, whose api.TraceEnd) {
-	var v verdict
-	switch {
-	case mac == "" || want == "":
-		v = unknown("the MAC address of %s is unknown", whose)
-	case port == "":
-		v = fine("%s not learned yet: frames are flooded", mac)
-	case port != want:
-		v = broken(cause.FDB, cause.FixFDB(mac, want), "the bridge sends frames for %s (%s) to %s instead of %s", whose, mac, port, want)
-	default:
-		v = fine("%s on port %s", mac, port)
-	}
-	p.add(whatFDB, whose.String(), v)
 }
 
 // frames are the filters inside the bridge.
 func (p *path) frames(hooks ...string) {
 	f := p.f
-	pkt := p.packet(f.Host.HostEnd.Name, "")
+	pkt := p.packet(f.HostIfname, "")
 	switch {
 	case f.Switched:
-		pkt.Out, pkt.SrcMAC, pkt.DstMAC = f.Host.RemoteEnd.Name, f.Host.MAC, f.Host.RemoteMAC
+		pkt.Out, pkt.SrcMAC, pkt.DstMAC = f.RemoteIfname, f.MAC, f.RemoteMAC
 	case hooks[0] == "output":
-		pkt = p.reply("", f.Host.HostEnd.Name)
-		pkt.SrcMAC, pkt.DstMAC = f.Host.Bridge.MAC, f.Host.MAC
+		pkt = p.reply("", f.HostIfname)
+		pkt.SrcMAC, pkt.DstMAC = f.link(f.BridgeName).HardwareAddr.String(), f.MAC
 	default:
-		pkt.SrcMAC, pkt.DstMAC = f.Host.MAC, f.Host.Bridge.MAC
+		pkt.SrcMAC, pkt.DstMAC = f.MAC, f.link(f.BridgeName).HardwareAddr.String()
 	}
 	var hs []firewall.Hook
 	for _, h := range hooks {
@@ -118,7 +54,7 @@ func (p *path) frames(hooks ...string) {
 	v := worst(
 		p.judge(f.Host.Filters, "", pkt, hs, cause.BridgeDrop),
 		p.judge(f.Host.Filters, "", arp, hs, cause.BridgeDrop))
-	if f.Switched && f.Host.BridgeCall {
+	if f.Switched && f.Host.Sysctls.BridgeNetfilter {
 		call := p.packet(f.BridgeName, f.BridgeName)
 		w := p.judge(f.Host.Filters, f.BridgeName, call, []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "forward"}, {Family: "ip", Name: "postrouting"}}, cause.BrNetfilter)
 		if w.state == api.TraceBroken {
@@ -138,11 +74,11 @@ func (p *path) forwarding(dev string) {
 		p.add(whatForwarding, dev, p.forwardingIPv6(dev))
 		return
 	}
-	switch on, known := p.f.Host.Forwarding[dev]; {
+	switch on, known := p.f.Host.Forwards(dev); {
 	case !known:
 		p.add(whatForwarding, dev, unknown("net.ipv4.conf.%s.forwarding cannot be read", dev))
-	case on != "1":
-		p.add(whatForwarding, dev, broken(cause.Forwarding, cause.FixForwarding(dev, dev != p.f.door()), "IP forwarding is off on %s", dev))
+	case !on:
+		p.add(whatForwarding, dev, broken(cause.Forwarding, cause.FixForwarding(dev, dev != p.f.gatewayDev()), "IP forwarding is off on %s", dev))
 	default:
 		p.add(whatForwarding, dev, fine("on"))
 	}
@@ -152,7 +88,7 @@ func (p *path) forwarding(dev string) {
 func (p *path) forward(in, out string) {
 	pkt := p.packet(in, out)
 	pkt.AnyDestination = p.f.Remote.Kind == api.TraceOutside && !p.f.Answering
-	arrives := in != p.f.door()
+	arrives := in != p.f.gatewayDev()
 	if arrives {
 		pkt = p.reply(in, out)
 	}
@@ -188,12 +124,12 @@ func orNothing(s string) string {
 // hostFilter are the host's filters for what it sends or receives itself.
 func (p *path) hostFilter(hook string) {
 	f := p.f
-	pkt, dev, hooks, dirs := p.packet("", f.Host.Uplink.Name), f.Host.Uplink.Name, []string{"output", "postrouting"}, []string{"out"}
+	pkt, dev, hooks, dirs := p.packet("", f.Uplink().Name), f.Uplink().Name, []string{"output", "postrouting"}, []string{"out"}
 	if hook == "input" {
-		pkt, dev, hooks, dirs = p.reply(f.Host.Arrival.Name, ""), f.Host.Arrival.Name, []string{"prerouting", "input"}, []string{"in"}
+		pkt, dev, hooks, dirs = p.reply(f.arrival().Name, ""), f.arrival().Name, []string{"prerouting", "input"}, []string{"in"}
 	}
 	if f.SameNode {
-		dev, pkt.In, pkt.Out = f.door(), "", ""
+		dev, pkt.In, pkt.Out = f.gatewayDev(), "", ""
 	}
 	var hs []firewall.Hook
 	for _, h := range hooks {
@@ -213,17 +149,18 @@ func (p *path) hostFilter(hook string) {
 func (p *path) xfrm(pkt firewall.Packet, dirs ...string) verdict {
 	src, dst := netip.PrefixFrom(pkt.Src, pkt.Src.BitLen()), netip.PrefixFrom(pkt.Dst, pkt.Dst.BitLen())
 	for _, b := range p.f.Host.Xfrm {
-		exempts := func(a XfrmPolicy) bool { return a.Allow && !a.Part && a.Overrides(b.XfrmPolicy, src, dst) }
-		if b.Allow || !slices.Contains(dirs, b.Direction) || !b.Src.Contains(pkt.Src) || !b.Dst.Contains(pkt.Dst) || slices.ContainsFunc(p.f.Host.Xfrm, exempts) {
+		exempts := func(a host.XfrmPolicy) bool { return !a.Blocks && !a.Partial && a.Overrides(b.XfrmPolicy, src, dst) }
+		if !b.Blocks || !slices.Contains(dirs, b.Direction) || !b.Src.Contains(pkt.Src) || !b.Dst.Contains(pkt.Dst) || slices.ContainsFunc(p.f.Host.Xfrm, exempts) {
 			continue
 		}
-		if b.Part {
-			return doubt(cause.XfrmDrop, "ip xfrm policy list", "an IPsec policy may block it: %s", b.Text)
+		policy := fmt.Sprintf("src %s dst %s dir %s", b.Src, b.Dst, b.Direction)
+		if b.Partial {
+			return doubt(cause.XfrmDrop, "ip xfrm policy list", "an IPsec policy may block it: %s", policy)
 		}
 		if p.f.Network.Contains(pkt.Src) && p.f.Network.Contains(pkt.Dst) {
 			src, dst = p.f.Network, p.f.Network
 		}
-		return brokenFix(cause.XfrmDrop, b.Except(src, dst), "an IPsec policy blocks it: %s", b.Text)
+		return brokenFix(cause.XfrmDrop, b.Except(src, dst), "an IPsec policy blocks it: %s", policy)
 	}
 	return fine("nothing drops")
 }
@@ -237,7 +174,7 @@ func (p *path) source() {
 	}
 	byPlainBridge := f.Lease.IsValid() && f.ConnectedAddress.IsValid() // Docker masquerades all that leaves such a bridge.
 	inside := f.Network.Contains(f.Remote.Address) && !byPlainBridge
-	pkt := p.packet("", f.Host.Uplink.Name)
+	pkt := p.packet("", f.Uplink().Name)
 	rewrites := f.Host.Filters.Rewrites(pkt)
 	certain := len(rewrites) > 0 && rewrites[len(rewrites)-1].Certain
 	var v verdict
@@ -273,7 +210,7 @@ func (p *path) dockerMasquerade() verdict {
 	f := p.f
 	bridge := firewall.DockerBridge{Name: f.BridgeName, Masqueraded: netip.PrefixFrom(f.Local.Address, f.Local.Address.BitLen())}
 	switch {
-	case f.Host.Filters.Masquerades(bridge, f.Host.Uplink.Name, f.Remote.Address):
+	case f.Host.Filters.Masquerades(bridge, f.Uplink().Name, f.Remote.Address):
 		return fine("masqueraded by Docker")
 	case len(f.Host.Filters.Doubts) > 0:
 		return unknown("%s", f.Host.Filters.Doubts[0])
@@ -282,57 +219,101 @@ func (p *path) dockerMasquerade() verdict {
 }
 
 // uplink is the interface to the wire, and what drops on it.
-func (p *path) uplink(l Link, hook string) {
+func (p *path) uplink(l nlx.Link, hook string) {
 	f := p.f
 	if l.Name == "" {
 		return
 	}
 	v := linkDown(l)
-	if v.state == api.TraceOK && hook == "egress" && f.Guest != nil && f.Guest.Link.MTU > l.MTU && l.Name == f.Host.DefaultLink {
-		v = brokenFix(cause.PathMTU, cause.FixUplinkMTU(l.Name, f.Guest.Link.MTU),
-			"mtu %d is below the container's mtu %d", l.MTU, f.Guest.Link.MTU)
+	byDefault, _ := f.Host.DefaultLink()
+	if v.state == api.TraceOK && hook == "egress" && f.ContainerLink().MTU > l.MTU && l.Name == byDefault.Name {
+		v = brokenFix(cause.PathMTU, cause.FixUplinkMTU(l.Name, f.ContainerLink().MTU),
+			"mtu %d is below the container's mtu %d", l.MTU, f.ContainerLink().MTU)
 	}
-	pkt, filters, verb := p.packet("", l.Name), f.Host.TC[l.Name].Egress, "sends"
+	pkt := p.packet("", l.Name)
 	if hook == "ingress" {
-		pkt, filters, verb = p.reply(l.Name, ""), f.Host.TC[l.Name].Ingress, "receives"
+		pkt = p.reply(l.Name, "")
 	}
 	drops := p.judge(f.Host.Filters, l.Name, pkt, []firewall.Hook{{Family: "netdev", Name: hook}}, cause.IngressDrop)
-	p.add(whatUplink, l.Name, worst(v, drops, p.tc(filters, verb)))
+	p.add(whatUplink, l.Name, worst(v, drops, tc(f.Host, l.Name, hook)))
 }
 
-func linkDown(l Link) verdict {
+func linkDown(l nlx.Link) verdict {
 	switch {
-	case !l.Exists:
+	case l.Index == 0:
 		return broken(cause.UplinkDown, "", "%s does not exist", l.Name)
-	case !l.Up:
+	case !l.Up():
 		return brokenFix(cause.UplinkDown, cause.FixUplinkDown(l.Name), "%s is down", l.Name)
-	case !l.Carrier:
+	case !l.Running():
 		return broken(cause.UplinkDown, cause.FixCarrier(l.Name), "%s has no carrier", l.Name)
 	}
 	return fine("up, mtu %d", l.MTU)
 }
 
-// resident is the host's neighbour entry of the container.
-func (p *path) resident() {
-	f, n := p.f, p.f.Host.Resident
-	clear := cause.FixNeighbour(f.Local.Address, f.door())
-	if f.staticGateway() {
-		clear = p.repair()
+// judge evaluates a ruleset for a packet, and for the trace's port if the packet is a request. If the
+// trace has a port, that port decides whether the hop is broken.
+func (p *path) judge(rules firewall.Ruleset, dev string, pkt firewall.Packet, hooks []firewall.Hook, code string) verdict {
+	v := p.judgeHooks(rules, dev, pkt, hooks, code)
+	isRequest := !pkt.Established && !pkt.ARP && !pkt.DNS
+	if p.f.Port == 0 || !isRequest {
+		return v
 	}
-	var v verdict
-	switch {
-	case n.MAC != "" && f.Host.MAC != "" && n.MAC != f.Host.MAC && n.Permanent:
-		v = broken(cause.Neighbour, clear, "the host's neighbour entry for %s is %s (%s), but the container has %s", f.Local.Address, n.MAC, n.State, f.Host.MAC)
-	case n.MAC != "" && f.Host.MAC != "" && n.MAC != f.Host.MAC:
-		v = broken(cause.AddressDuplicate, clear, "%s answers for %s on %s, the container has %s", n.MAC, f.Local.Address, f.door(), f.Host.MAC)
-	case f.IPv6 && !n.Permanent: // the source filter drops neighbour discovery
-		v = broken(cause.Neighbour, clear, "the host lacks the static neighbour entry for %s", f.Local.Address)
-	case n.Failed:
-		v = doubt(cause.Neighbour, "", "%s did not answer the host's last ARP request", f.Local.Address)
-	case !n.Exists:
-		v = fine("no neighbour entry yet")
-	default:
-		v = fine("%s at %s", f.Local.Address, n.MAC)
+	pkt.Protocol, pkt.Port = "tcp", p.f.Port
+	atPort := p.judgeHooks(rules, dev, pkt, hooks, code)
+	// A path between containers that is closed as a whole gets a fix for the whole path. A host opens only the typed port.
+	isWhollyClosed := v.state == api.TraceBroken && atPort.state == api.TraceBroken
+	if isWhollyClosed && code != cause.HostFilter {
+		return v
 	}
-	p.add(whatNextHop, f.Local.Address.String(), v)
+	return atPort
+}
+
+// judgeHooks asks a ruleset about a packet at several hooks, one after the other.
+func (p *path) judgeHooks(rules firewall.Ruleset, dev string, pkt firewall.Packet, hooks []firewall.Hook, code string) verdict {
+	out := fine("nothing drops")
+	if len(rules.Doubts) > 0 && slices.Contains([]string{cause.ContainerFilter, cause.ForwardDrop, cause.HostFilter}, code) {
+		out = doubt("", "", "%s", rules.Doubts[0]) // said once, not at each hop
+	}
+	for _, h := range hooks {
+		at := pkt
+		switch h.Name {
+		case "prerouting", "input", "ingress":
+			if at.In == "" {
+				at.In = dev
+			}
+			at.Out = ""
+		case "output", "postrouting", "egress":
+			if at.Out == "" {
+				at.Out = dev
+			}
+			at.In = ""
+		}
+		for _, f := range rules.Judge(h, at) {
+			if f.Certain {
+				return brokenFix(code, f.Fix, "%s: %s", f.Where, f.Rule).about(f.Where)
+			}
+			if out.state == api.TraceOK {
+				out = doubtFix(code, f.Fix, "may drop some packets: %s: %s", f.Where, f.Rule)
+			}
+		}
+	}
+	return out
+}
+
+// tc evaluates the tc filters on one side of an interface: "ingress" or "egress".
+func tc(s *host.Snapshot, dev, side string) verdict {
+	out := fine("")
+	for _, t := range s.TC[dev] {
+		where := fmt.Sprintf("the %s of %s (pref %d, %s)", side, dev, t.Priority, strings.TrimSpace(t.Kind+" "+t.Name))
+		switch {
+		case t.Side != side:
+		case t.DropsAll:
+			fix := cause.FixTCFilter(tcfilter.DeleteCommand(dev, side, t.Priority, t.Kind, t.Handle))
+			return brokenFix(cause.TCDrop, fix, "a tc filter drops all packets at %s", where)
+		case t.MayDrop: // The filter may protect the host, so the fix only shows it.
+			show := fmt.Sprintf("tc -s filter show dev %s %s pref %d", dev, side, t.Priority)
+			out = doubt(cause.TCDrop, show, "a tc filter may drop packets at %s", where).asWarning()
+		}
+	}
+	return out
 }

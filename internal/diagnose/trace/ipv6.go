@@ -54,10 +54,10 @@ func resolution(a netip.Addr) string {
 // If it is off, the user is advised to restart the agent rather than to set all.forwarding by hand. Setting it by hand
 // would delete the default routes that came from router advertisements.
 func (p *path) forwardingIPv6(dev string) verdict {
-	switch on, known := p.f.Host.Forwarding[dev]; {
+	switch on, known := p.f.Host.Forwards(dev); {
 	case !known:
 		return unknown("net.ipv6.conf.all.forwarding cannot be read")
-	case on != "1":
+	case !on:
 		return broken(cause.Forwarding, cause.FixRestart(), "IPv6 forwarding is off on %s", dev)
 	}
 	return fine("on")

@@ -5,10 +5,11 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // Leave judges the way of a packet from the local end to the wire, or to the bridge
-// when the other end is on this node, too. Pure.
+// when the other end is on this node, too.
 func Leave(f *Facts) []api.TraceHop {
 	p := &path{f: f}
 	switch f.Local.Kind {
@@ -18,7 +19,7 @@ func Leave(f *Facts) []api.TraceHop {
 			return p.hops
 		}
 		if f.Switched {
-			p.table(f.Host.RemoteMAC, f.Host.RemotePort, f.Host.RemoteEnd.Name, f.Remote)
+			p.fdb(f.Remote, f.RemoteMAC, f.RemoteIfname)
 			p.frames("prerouting", "forward", "postrouting")
 			return p.hops
 		}
@@ -26,7 +27,7 @@ func Leave(f *Facts) []api.TraceHop {
 			p.frames("prerouting", "input")
 		}
 		if f.Remote.Kind == api.TraceContainer || !f.SameNode { // what is for the host itself is not forwarded
-			p.forwarding(f.door())
+			p.forwarding(f.gatewayDev())
 		}
 		p.networkRule(whatWall, cause.NetworkApart, f.Wall)
 		if !f.Answering {
@@ -38,7 +39,7 @@ func Leave(f *Facts) []api.TraceHop {
 	if f.SameNode {
 		p.localRoute()
 		if f.Local.Kind == api.TraceContainer && f.Remote.Kind == api.TraceContainer {
-			p.forward(f.door(), f.beyond())
+			p.forward(f.gatewayDev(), f.outDev())
 		}
 		return p.hops
 	}
@@ -48,10 +49,10 @@ func Leave(f *Facts) []api.TraceHop {
 	}
 	right := p.hostRoute()
 	if f.Local.Kind == api.TraceContainer {
-		p.forward(f.door(), f.beyond())
+		p.forward(f.gatewayDev(), f.outDev())
 		p.source()
 	}
-	p.uplink(f.Host.Uplink, "egress")
+	p.uplink(f.Uplink(), "egress")
 	p.nextHop(right)
 	return p.hops
 }
@@ -63,16 +64,16 @@ func (p *path) toHost() {
 		return
 	}
 	p.endpoint()
-	if p.guestInterface() {
-		p.guestRoute()
-		p.guestFilter("output")
-		p.guestNeighbour()
+	if p.containerLink() {
+		p.containerRoute()
+		p.containerFilter("output")
+		p.containerNeighbour()
 	}
-	p.hostEnd()
+	p.hostLink()
 }
 
 // Enter judges the way of a packet from the wire, or from the bridge, to the local
-// end. Pure.
+// end.
 func Enter(f *Facts) []api.TraceHop {
 	p := &path{f: f}
 	if !f.SameNode && f.Exit == nil { // The exit's probe has tested the way back.
@@ -91,19 +92,19 @@ func Enter(f *Facts) []api.TraceHop {
 		return p.hops
 	}
 	if f.Routed {
-		p.resident()
+		p.hostNeighbour()
 	} else if !f.Switched {
 		if !p.bridge() {
 			return p.hops
 		}
-		p.resident()
-		p.table(f.Host.MAC, f.Host.LocalPort, f.Host.HostEnd.Name, f.Local)
+		p.hostNeighbour()
+		p.fdb(f.Local, f.MAC, f.HostIfname)
 		p.frames("output", "postrouting")
 	}
-	p.hostEnd()
+	p.hostLink()
 	p.endpoint()
-	if p.guestInterface() {
-		p.guestFilter("input")
+	if p.containerLink() {
+		p.containerFilter("input")
 	}
 	return p.hops
 }
@@ -130,9 +131,9 @@ func (p *path) networkRule(what, code string, w Wall) {
 // address the other side uses; if that is broken, and another one has this node's
 // address, what is wrong there made them come by the wrong one.
 func (p *path) arrive() {
-	h := p.f.Host
-	by := func(l Link, in Route) *path {
-		q := &path{f: p.f}
+	f := p.f
+	by := func(l nlx.Link) *path {
+		q, in := &path{f: f}, f.Host.RouteFrom(l.Name, f.Remote.Address, f.Local.Address)
 		q.uplink(l, "ingress")
 		if p.f.Local.Kind != api.TraceContainer {
 			q.reverse(l, in)
@@ -140,12 +141,13 @@ func (p *path) arrive() {
 		}
 		q.forwarding(l.Name)
 		q.reverse(l, in)
-		q.forward(l.Name, p.f.door())
+		q.forward(l.Name, p.f.gatewayDev())
 		return q
 	}
-	came := by(h.Arrival, h.In)
-	if h.Own.Name != "" && h.Own.Name != h.Arrival.Name && came.broken() {
-		p.hops = append(p.hops, by(h.Own, h.InOwn).hops...)
+	arrival, own := f.arrival(), f.link(f.Host.LinkWith(f.HostIP))
+	came := by(arrival)
+	if own.Name != "" && own.Name != arrival.Name && came.broken() {
+		p.hops = append(p.hops, by(own).hops...)
 	}
 	p.hops = append(p.hops, came.hops...)
 }

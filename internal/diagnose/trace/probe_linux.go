@@ -114,7 +114,7 @@ func Counters(f *Facts, p Place) []api.TraceCounter {
 		if p.HostIfname != "" && !f.Routed {
 			read(-1, f.BridgeName, f.BridgeName+" on "+f.Node, true)
 		}
-		read(-1, f.Host.Uplink.Name, f.Host.Uplink.Name+" on "+f.Node, false)
+		read(-1, f.Uplink().Name, f.Uplink().Name+" on "+f.Node, false)
 	}
 	return out
 }

@@ -7,59 +7,20 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/host"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/routes"
 )
-
-type prefix = netip.Prefix
-
-// Numbers of linux/rtnetlink.h.
-const (
-	tableLocal = 255
-	tableMain  = 254
-	typeLocal  = 2 // RTN_LOCAL
-	typeAway   = 1 // RTN_UNICAST
-	strict     = 1 // of rp_filter
-	ourProto   = 147
-)
-
-// String writes a route as ip(8) does.
-func (r Route) String() string {
-	if r.Err != "" {
-		return r.Err
-	}
-	var b strings.Builder
-	if r.Type == typeLocal {
-		b.WriteString("local ")
-	}
-	if r.Dst.Bits() == 0 {
-		b.WriteString("default")
-	} else {
-		b.WriteString(r.Dst.String())
-	}
-	if r.Via.IsValid() {
-		fmt.Fprintf(&b, " via %s", r.Via)
-	}
-	if r.Dev != "" {
-		fmt.Fprintf(&b, " dev %s", r.Dev)
-	}
-	if r.Table != tableMain && r.Table != tableLocal && r.Table != 0 {
-		fmt.Fprintf(&b, " table %d", r.Table)
-	}
-	return b.String()
-}
-
-// bad reports whether the kernel does not send packets on by r.
-func (r Route) bad() bool { return r.Err != "" || (r.Type != typeAway && r.Type != typeLocal) }
 
 // hostRoute is the host's choice of a next hop, away from this node. It reports
 // whether that is the right one.
 func (p *path) hostRoute() bool {
 	f := p.f
-	r := f.Host.Plain
-	if f.Local.Kind == api.TraceContainer {
-		r = f.Host.Out
-	}
+	r := f.outRoute()
 	v := p.outsideRoute(r)
 	if f.PeerSubnet.IsValid() {
 		v = p.peerRoute(r)
@@ -70,36 +31,36 @@ func (p *path) hostRoute() bool {
 
 // peerRoute judges the route to another node's subnet: it must be ours, in the main
 // table, by that node.
-func (p *path) peerRoute(r Route) verdict {
+func (p *path) peerRoute(r host.Route) verdict {
 	f := p.f
-	main := f.Host.Main
-	leads := func(r Route) bool {
+	main := f.Host.MainRoute(f.Remote.Address)
+	leads := func(r host.Route) bool {
 		if f.Tunnel.Device != "" {
-			return r.Ours && r.Dev == f.Tunnel.Device
+			return r.Ours() && r.Dev == f.Tunnel.Device
 		}
-		return r.Ours && r.Via == f.NextHop
+		return r.Ours() && r.Via == f.NextHop
 	}
-	mainRight := !main.bad() && leads(main)
+	mainRight := main.Usable() && leads(main)
 	switch {
 	case f.Tunnel.Device == "" && f.Tunnel.Wrong.Code != "" && !f.Router.IsValid(), f.IPv6 && f.Tunnel.Wrong.Code != "": // nothing leads there
 		return f.Tunnel.verdict()
-	case !r.bad() && r.Table == tableMain && leads(r):
+	case r.Usable() && r.Table == unix.RT_TABLE_MAIN && leads(r):
 		return fine("%s", r)
-	case linkDown(f.Host.Uplink).state == api.TraceBroken && f.Host.Uplink.Name != "" && !mainRight:
-		return unknown("no route to %s: %s", f.PeerSubnet, linkDown(f.Host.Uplink).detail)
-	case r.Err != "" && f.Local.Kind == api.TraceContainer && f.Host.Forwarding[f.door()] == "0" && mainRight:
-		return unknown("IP forwarding is off on %s", f.door())
-	case r.Invalid && mainRight && !f.Host.Plain.bad() && f.Host.RPFilter[f.door()] == strict:
-		return brokenFix(cause.RPFilter, cause.FixRPFilter(f.door()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
-	case !r.bad() && r.Table != tableMain, r.bad() && mainRight:
+	case linkDown(f.Uplink()).state == api.TraceBroken && f.Uplink().Name != "" && !mainRight:
+		return unknown("no route to %s: %s", f.PeerSubnet, linkDown(f.Uplink()).detail)
+	case r.Err != nil && f.Local.Kind == api.TraceContainer && f.Host.ForwardingOff(f.gatewayDev()) && mainRight:
+		return unknown("IP forwarding is off on %s", f.gatewayDev())
+	case r.Invalid() && mainRight && f.Host.RouteTo(f.Remote.Address).Usable() && f.Host.StrictRPFilter(f.gatewayDev()):
+		return brokenFix(cause.RPFilter, cause.FixRPFilter(f.gatewayDev()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.gatewayDev())
+	case r.Usable() && r.Table != unix.RT_TABLE_MAIN, !r.Usable() && mainRight:
 		return p.byRule(r, f.Remote.Address)
-	case f.Tunnel.Device == "" && !f.Host.ToNextHop.bad() && f.Host.ToNextHop.Routed:
+	case f.Tunnel.Device == "" && f.Host.RouteToNextHop(f.NextHop).Usable() && f.Host.RouteToNextHop(f.NextHop).Routed:
 		return p.notAdjacent()
-	case !main.bad() && !main.Ours && main.Dst.Bits() >= f.PeerSubnet.Bits(), main.bad() && main.Err == "" && !main.Ours && main.Dst.Bits() >= f.PeerSubnet.Bits():
+	case main.Usable() && !main.Ours() && main.Dst.Bits() >= f.PeerSubnet.Bits(), !main.Usable() && main.Err == nil && !main.Ours() && main.Dst.Bits() >= f.PeerSubnet.Bits():
 		return broken(cause.RouteForeign, cause.FixForeignRoute(f.PeerSubnet), "another program's route %s overrides %s via %s", main, f.PeerSubnet, f.NextHop)
 	case mainRight:
 		return p.byRule(r, f.Remote.Address)
-	case main.Ours && !main.bad():
+	case main.Ours() && main.Usable():
 		return broken(cause.RouteMissing, cause.FixRoutes, "the route to %s goes via %s, but node %s now has the address %s", main.Dst, main.Via, f.Remote.Node, f.NextHop)
 	}
 	return broken(cause.RouteMissing, cause.FixRoutes, "no route to %s, the subnet of node %s", f.PeerSubnet, f.Remote.Node)
@@ -118,7 +79,7 @@ func (t Tunnel) verdict() verdict {
 
 func (p *path) notAdjacent() verdict {
 	f := p.f
-	to := f.Host.ToNextHop
+	to := f.Host.RouteToNextHop(f.NextHop)
 	if f.Router.IsValid() {
 		return broken(cause.NotAdjacent, cause.FixRouterNotAdjacent(f.Router), "the router %s for node %s is not on a local link: %s", f.Router, f.Remote.Node, to)
 	}
@@ -135,20 +96,23 @@ func (f *Facts) rangeOf(a netip.Addr) netip.Prefix {
 
 // byRule names the policy rule that leads past the main table, for packets to an address of the cluster
 // or, if that is zero, to the outside.
-func (p *path) byRule(r Route, containers netip.Addr) verdict {
+func (p *path) byRule(r host.Route, containers netip.Addr) verdict {
 	f, first := p.f, uint32(math.MaxUint32)
-	if len(f.Host.Rules) > 0 {
-		first = f.Host.Rules[0].Priority
+	rules := slices.DeleteFunc(slices.Clone(f.Host.Rules), func(rule nlx.PolicyRule) bool {
+		return rule.Table >= unix.RT_TABLE_DEFAULT && rule.Table <= unix.RT_TABLE_LOCAL || rule.Protocol == routes.Protocol
+	})
+	if len(rules) > 0 {
+		first = rules[0].Priority
 	}
 	fix := cause.FixRuleFrom(f.rangeOf(f.Local.Address), first)
 	if containers.IsValid() {
 		fix = cause.FixRuleTo(f.rangeOf(containers), first)
 	}
-	for _, rule := range p.f.Host.Rules {
-		if r.Err == "" && rule.Table != r.Table {
+	for _, rule := range rules {
+		if r.Err == nil && rule.Table != r.Table {
 			continue
 		}
-		if r.Err != "" && len(p.f.Host.Rules) > 1 {
+		if r.Err != nil && len(rules) > 1 {
 			break // which of them refuses is not known
 		}
 		name := fmt.Sprintf("the policy rule of priority %d (table %d)", rule.Priority, rule.Table)
@@ -158,18 +122,18 @@ func (p *path) byRule(r Route, containers netip.Addr) verdict {
 }
 
 // outsideRoute judges the route to what is no container of the cluster.
-func (p *path) outsideRoute(r Route) verdict {
+func (p *path) outsideRoute(r host.Route) verdict {
 	f := p.f
-	switch up := linkDown(f.Host.Uplink); {
-	case !r.bad():
+	switch up := linkDown(f.Uplink()); {
+	case r.Usable():
 		return fine("%s", r)
-	case up.state == api.TraceBroken && f.Host.Uplink.Name != "":
+	case up.state == api.TraceBroken && f.Uplink().Name != "":
 		return unknown("no route to %s: %s", f.Remote.Address, up.detail)
-	case r.Invalid && !f.Host.Plain.bad() && f.Host.RPFilter[f.door()] == strict:
-		return brokenFix(cause.RPFilter, cause.FixRPFilter(f.door()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
-	case f.Host.Forwarding[f.door()] != "1" && f.Local.Kind == api.TraceContainer && !f.Host.Plain.bad():
+	case r.Invalid() && f.Host.RouteTo(f.Remote.Address).Usable() && f.Host.StrictRPFilter(f.gatewayDev()):
+		return brokenFix(cause.RPFilter, cause.FixRPFilter(f.gatewayDev()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.gatewayDev())
+	case f.Host.ForwardingOff(f.gatewayDev()) && f.Local.Kind == api.TraceContainer && f.Host.RouteTo(f.Remote.Address).Usable():
 		return unknown("IP forwarding is off")
-	case !f.Host.Main.bad():
+	case f.Host.MainRoute(f.Remote.Address).Usable():
 		return p.byRule(r, netip.Addr{})
 	}
 	if f.IPv6 {
@@ -180,111 +144,91 @@ func (p *path) outsideRoute(r Route) verdict {
 }
 
 // linkGone reports whether a host end that is down has taken its route with it.
-func linkGone(l Link) bool { return l.Name != "" && (!l.Exists || !l.Up) }
+func linkGone(l nlx.Link) bool { return l.Name != "" && !l.Up() }
 
 // localRoute is the way between a container and its own host, or another container of
 // its host that has a route of its own.
 func (p *path) localRoute() {
 	f := p.f
-	r, want := f.Host.Out, "the host itself"
+	r, want := f.outRoute(), "the host itself"
 	switch {
 	case f.Local.Kind != api.TraceContainer:
-		r, want = f.Host.Plain, f.door()
+		r, want = f.Host.RouteTo(f.Remote.Address), f.gatewayDev()
 	case f.Remote.Kind == api.TraceContainer: // each has a route of its own
-		want = f.beyond()
+		want = f.outDev()
 	}
 	var v verdict
 	switch toHost := f.Remote.Kind == api.TraceHost; {
-	case toHost && r.Err == "" && r.Type == typeLocal, !toHost && !r.bad() && r.Dev == want:
+	case toHost && r.Err == nil && r.Type == unix.RTN_LOCAL, !toHost && r.Usable() && r.Dev == want:
 		v = fine("%s", r)
-	case !toHost && linkGone(f.Host.RemoteEnd):
+	case !toHost && linkGone(f.link(f.RemoteIfname)):
 		v = unknown("%s is down", want)
-	case f.Local.Kind == api.TraceContainer && f.Host.Forwarding[f.door()] == "0":
-		v = unknown("IP forwarding is off on %s", f.door())
+	case f.Local.Kind == api.TraceContainer && f.Host.ForwardingOff(f.gatewayDev()):
+		v = unknown("IP forwarding is off on %s", f.gatewayDev())
 	default:
-		v = p.toEndpoint(r, want, f.Remote)
+		v = p.wrongRouteToContainer(r, want, f.Remote)
 	}
 	p.add(whatHostRoute, f.Remote.Address.String(), v)
 }
 
-// toEndpoint names what has the place of the route to an end on this node: the connected
-// one of the bridge, or the container's own.
-func (p *path) toEndpoint(r Route, want string, end api.TraceEnd) verdict {
-	f := p.f
-	byRule := r.Err == "" && r.Table != tableMain && r.Table != tableLocal
-	switch {
-	case f.IPv6 && end.Kind == api.TraceContainer && !byRule:
-		return broken(cause.HostRoute, cause.FixEndpoint(end.String()), "the host's IPv6 route to %s through %s is missing or overridden: %s", end, want, r)
-	case f.Routed && end.Kind == api.TraceContainer && want != f.BridgeName && !byRule:
-		return broken(cause.HostRoute, cause.FixHostRoute(end.Address, want), "the host's route to %s through %s is missing or overridden: %s", end, want, r)
-	case byRule:
-		return p.byRule(r, end.Address)
-	case r.Err == "" && r.Dst.Bits() > 0 && !r.Ours:
-		return broken(cause.RangeOverlap, cause.FixOverlap, "the route %s captures packets meant for %s", r, want)
-	case r.Err == "":
-		return broken(cause.RouteMissing, cause.FixRestart(), "the route %s does not lead to %s", r, want)
-	}
-	return broken(cause.RouteMissing, cause.FixRestart(), "no route to %s: %s", f.Subnet, r.Err)
-}
-
 // reverse is the host's route to the local end, as a packet from the wire meets it.
-func (p *path) reverse(arrival Link, in Route) {
+func (p *path) reverse(arrival nlx.Link, in host.Route) {
 	f := p.f
-	back := f.Host.Back
+	back := f.Host.RouteTo(f.Local.Address)
 	dev := arrival.Name
-	rightIn := in.Err == "" && (in.Type == typeLocal && f.Local.Kind != api.TraceContainer || in.Type == typeAway && in.Dev == f.door())
-	rightBack := back.Err == "" && (back.Type == typeLocal && f.Local.Kind != api.TraceContainer || back.Type == typeAway && back.Dev == f.door())
+	rightIn := in.Err == nil && (in.Type == unix.RTN_LOCAL && f.Local.Kind != api.TraceContainer || in.Type == unix.RTN_UNICAST && in.Dev == f.gatewayDev())
+	rightBack := back.Err == nil && (back.Type == unix.RTN_LOCAL && f.Local.Kind != api.TraceContainer || back.Type == unix.RTN_UNICAST && back.Dev == f.gatewayDev())
 	var v verdict
 	switch {
 	case dev == "":
 		v = unknown("the incoming interface is unknown")
 	case rightIn:
 		v = fine("%s", in)
-	case f.Local.Kind == api.TraceContainer && f.Host.Forwarding[dev] == "0":
+	case f.Local.Kind == api.TraceContainer && f.Host.ForwardingOff(dev):
 		v = unknown("IP forwarding is off on %s", dev)
 	case linkDown(arrival).state == api.TraceBroken:
 		v = unknown("%s is down", dev)
-	case rightBack && (in.Invalid || in.Err != "") && f.Host.RPFilter[dev] == strict:
+	case rightBack && (in.Invalid() || in.Err != nil) && f.Host.StrictRPFilter(dev):
 		v = brokenFix(cause.RPFilter, cause.FixRPFilter(dev),
-			"rp_filter is strict on %s, but the route back to %s uses %s, so its packets are dropped", dev, f.Remote.Address, orNothing(f.Host.Plain.Dev))
-	case rightBack && in.Invalid:
+			"rp_filter is strict on %s, but the route back to %s uses %s, so its packets are dropped", dev, f.Remote.Address, orNothing(f.Host.RouteTo(f.Remote.Address).Dev))
+	case rightBack && in.Invalid():
 		v = broken(cause.RangeOverlap, cause.FixOverlap, "the kernel rejects the source address %s on %s: %s", f.Remote.Address, dev, in.Err)
 	case rightBack:
 		v = p.byRule(in, f.Local.Address)
-	case f.Routed && f.Local.Kind == api.TraceContainer && linkGone(f.Host.HostEnd):
-		v = unknown("%s is down", f.Host.HostEnd.Name)
+	case f.Routed && f.Local.Kind == api.TraceContainer && linkGone(f.link(f.HostIfname)):
+		v = unknown("%s is down", f.HostIfname)
 	default:
-		v = p.toEndpoint(back, f.door(), f.Local)
+		v = p.wrongRouteToContainer(back, f.gatewayDev(), f.Local)
 	}
 	p.add(whatReverse, f.Local.Address.String(), v)
 }
 
 // nextHop is the neighbour that packets are sent to, if the route is right.
 func (p *path) nextHop(right bool) {
-	f, h := p.f, p.f.Host
+	f, addr, uplink := p.f, p.f.nextHopAddr(), p.f.Uplink()
 	if f.Tunnel.Device != "" {
 		p.add(whatTunnel, f.Remote.Node, f.Tunnel.verdict())
 		return
 	}
-	subject := h.HopAddr.String()
+	subject := addr.String()
 	switch {
-	case h.HopAddr == f.Router:
+	case addr == f.Router:
 		subject = "router " + f.Router.String()
-	case h.HopAddr == f.NextHop && f.Remote.Node != "":
+	case addr == f.NextHop && f.Remote.Node != "":
 		subject = f.Remote.Node
 	}
-	if !h.HopAddr.IsValid() || !right {
+	if !addr.IsValid() || !right {
 		p.add(whatNextHop, orNothing(""), unknown("not checked, because the route is wrong"))
 		return
 	}
-	v := hop(h.HopAddr, h.Uplink.Name, h.Hop, h.Answers, h.Asked)
+	v := hop(addr, uplink.Name, f.Host.Neighbour(uplink.Name, addr), f.Answers, f.Asked)
 	if v.code == cause.PeerUnreachable && subject == f.Remote.Node {
 		v.fix.Text = cause.FixPeer(subject)
 	}
-	if linkDown(h.Uplink).state == api.TraceBroken {
-		v = unknown("no %s request for %s: %s is down", resolution(h.HopAddr), h.HopAddr, h.Uplink.Name)
+	if linkDown(uplink).state == api.TraceBroken {
+		v = unknown("no %s request for %s: %s is down", resolution(addr), addr, uplink.Name)
 	}
-	if h.HopAddr == f.Router && v.state == api.TraceOK && f.Tunnel.Wrong.Code != "" {
+	if addr == f.Router && v.state == api.TraceOK && f.Tunnel.Wrong.Code != "" {
 		v = f.Tunnel.verdict()
 	}
 	p.add(whatNextHop, subject, v)
@@ -292,12 +236,12 @@ func (p *path) nextHop(right bool) {
 
 // hop judges a neighbour by the kernel's entry and by who answers for the address.
 // Whether it is the right one only the peer can say: see Join.
-func hop(a netip.Addr, dev string, n Neigh, answers []string, asked bool) verdict {
+func hop(a netip.Addr, dev string, n host.Neighbour, answers []string, asked bool) verdict {
 	clear := cause.FixNeighbour(a, dev)
 	list := strings.Join(answers, ", ")
 	switch {
 	case n.Permanent && len(answers) > 0 && !slices.Contains(answers, n.MAC):
-		return broken(cause.Neighbour, clear, "the static neighbour entry for %s is %s (%s), but %s answers ARP for it", a, n.MAC, n.State, list)
+		return broken(cause.Neighbour, clear, "the static neighbour entry for %s is %s, but %s answers ARP for it", a, n.MAC, list)
 	case n.MAC == "" && asked && len(answers) == 0, !asked && n.Failed:
 		return broken(cause.PeerUnreachable, "ping "+a.String(), "%s does not answer %s on %s: the machine is off or on another link", a, resolution(a), dev)
 	case len(answers) > 1:

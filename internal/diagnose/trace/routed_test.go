@@ -2,33 +2,32 @@ package trace
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // asRouted turns the facts of a way into those of a node without a bridge.
 func asRouted(f *Facts) {
-	h := &f.Host
-	gateway := addr("169.254.1.1")
-	f.Routed, f.Switched, f.Gateway = true, false, gateway
-	h.Bridge, h.LocalPort, h.RemotePort = Link{}, "", ""
-	h.HostEnd.Master, h.HostEnd.Forwards = "", false
-	h.RemoteEnd.Master = ""
-	if f.Guest != nil {
-		f.Guest.Route, f.Guest.HopAddr = via("0.0.0.0/0", gateway.String(), "eth0"), gateway
-		f.Guest.Hop = Neigh{Exists: true, MAC: h.HostEnd.MAC, Permanent: true, State: "permanent"}
+	f.Routed, f.Switched, f.Gateway = true, false, addr("169.254.1.1")
+	if f.Container == nil {
+		return
 	}
-	door := f.door()
-	own := ours(onLink(f.Local.Address.String()+"/32", h.HostEnd.Name))
-	h.Forwarding = map[string]string{door: "1", "eth0": "1"}
-	h.RPFilter = map[string]int{door: 0, "eth0": 0}
-	h.In, h.Back = own, own
-	h.Resident = Neigh{Exists: true, MAC: h.MAC, Permanent: true, State: "permanent"}
+	h, c, own := onHost(f), inside(f), f.Local.Address.String()
+	if _, exists := h.Link("stellar0"); exists {
+		h.DelLink("stellar0")
+	}
+	h.AddRoute(own + "/32 dev " + f.HostIfname + " proto stellar")
+	h.SetNeighbour(f.HostIfname, own, f.MAC, unix.NUD_PERMANENT)
+	c.Tables = nil
+	c.AddRoute("0.0.0.0/0 via 169.254.1.1 dev eth0")
+	c.SetNeighbour("eth0", "169.254.1.1", h.Dev(f.HostIfname).HardwareAddr.String(), unix.NUD_PERMANENT)
 }
 
 // routedWay is the way from a container of a to one of b, both without a bridge.
@@ -46,11 +45,8 @@ func routedWay(change func(a, b *Facts)) func() api.Trace {
 func routedBeside(change func(a, b *Facts)) func() api.Trace {
 	return func() api.Trace {
 		return switched(func(a, b *Facts) {
-			for _, f := range []*Facts{a, b} {
-				asRouted(f)
-				f.Host.Out = ours(onLink(f.Remote.Address.String()+"/32", f.Host.RemoteEnd.Name))
-				f.Host.Plain = f.Host.Out
-			}
+			asRouted(a)
+			asRouted(b)
 			change(a, b)
 		})
 	}
@@ -65,9 +61,7 @@ func TestRoutedWays(t *testing.T) {
 		"routed-mixed":  across(func(_, b *Facts) { asRouted(b) }),
 		"routed-host": ownHost(func(c, h *Facts) {
 			asRouted(c)
-			h.Host.RemoteEnd = c.Host.HostEnd
 			asRouted(h)
-			h.Host.Plain = ours(onLink("172.16.0.2/32", "vetha1"))
 		}),
 		"routed-out": wayOut(asRouted),
 	} {
@@ -88,50 +82,60 @@ func TestRoutedFaults(t *testing.T) {
 	t.Parallel()
 	near := func(change func(*Facts)) func() api.Trace { return routedWay(func(a, _ *Facts) { change(a) }) }
 	distant := func(change func(*Facts)) func() api.Trace { return routedWay(func(_, b *Facts) { change(b) }) }
-	nowhere := Route{Err: "network is unreachable"}
 	var out strings.Builder
 	for _, f := range []struct {
 		name, code string
 		t          func() api.Trace
 	}{
 		{"default route replaced", cause.ContainerRoute, near(func(f *Facts) {
-			f.Guest.Route = via("0.0.0.0/0", "169.254.7.7", "eth0")
-			f.Guest.HopAddr = addr("169.254.7.7")
+			inside(f).ReplaceRoute("0.0.0.0/0 via 169.254.7.7 dev eth0")
 		})},
-		{"container hardware address", cause.ContainerMAC, near(func(f *Facts) { f.Guest.Link.MAC = "02:00:00:00:00:99" })},
-		{"gateway's neighbour wrong", cause.ContainerNeighbour, near(func(f *Facts) { f.Guest.Hop.MAC = "02:00:00:00:00:99" })},
-		{"gateway's neighbour gone", cause.ContainerNeighbour, near(func(f *Facts) { f.Guest.Hop = Neigh{} })},
-		{"gateway's neighbour failed", cause.ContainerNeighbour, near(func(f *Facts) { f.Guest.Hop = Neigh{Exists: true, Failed: true, State: "failed"} })},
+		{"container hardware address", cause.ContainerMAC, near(func(f *Facts) { inside(f).SetMAC("eth0", wrongMAC) })},
+		{"gateway's neighbour wrong", cause.ContainerNeighbour, near(func(f *Facts) {
+			inside(f).SetNeighbour("eth0", "169.254.1.1", wrongMAC, unix.NUD_PERMANENT)
+		})},
+		{"gateway's neighbour gone", cause.ContainerNeighbour, near(func(f *Facts) { inside(f).DelNeighbour("169.254.1.1") })},
+		{"gateway's neighbour failed", cause.ContainerNeighbour, near(func(f *Facts) {
+			inside(f).SetNeighbour("eth0", "169.254.1.1", wrongMAC, unix.NUD_FAILED)
+		})},
 		{"host end down", cause.HostLinkDown, near(func(f *Facts) {
-			f.Host.HostEnd.Up, f.Guest.Link.Carrier, f.Host.In, f.Host.Back, f.Host.Resident = false, false, nowhere, nowhere, Neigh{}
+			onHost(f).SetDown("vetha1")
+			inside(f).LoseCarrier("eth0")
 		})},
-		{"host end on a bridge", cause.HostLinkBridge, near(func(f *Facts) { f.Host.HostEnd.Master = "br0" })},
-		{"forwarding", cause.Forwarding, near(func(f *Facts) { f.Host.Forwarding["vetha1"] = "0"; f.Host.Out = refused("no route to host") })},
-		{"host route gone", cause.HostRoute, distant(func(f *Facts) { f.Host.In, f.Host.Back = nowhere, nowhere })},
-		{"host route gone on the way back", cause.HostRoute, near(func(f *Facts) { f.Host.In, f.Host.Back = nowhere, nowhere })},
+		{"host end on a bridge", cause.HostLinkBridge, near(func(f *Facts) {
+			onHost(f).AddLink("br0", "bridge", wrongMAC)
+			onHost(f).SetMaster("vetha1", "br0")
+		})},
+		{"forwarding", cause.Forwarding, near(func(f *Facts) {
+			onHost(f).Dev("vetha1").IPv4[nlx.ConfForwarding] = 0
+		})},
+		{"host route gone", cause.HostRoute, distant(func(f *Facts) { onHost(f).DelRoute("172.16.4.2/32") })},
+		{"host route gone on the way back", cause.HostRoute, near(func(f *Facts) { onHost(f).DelRoute("172.16.0.2/32") })},
 		{"host route elsewhere", cause.HostRoute, distant(func(f *Facts) {
-			f.Host.In, f.Host.Back = onLink("172.16.4.2/32", "corp0"), onLink("172.16.4.2/32", "corp0")
+			onHost(f).AddLink("corp0", "device", "52:54:00:00:00:b9")
+			onHost(f).ReplaceRoute("172.16.4.2/32 dev corp0")
 		})},
 		{"policy rule", cause.RouteRule, distant(func(f *Facts) {
-			f.Host.Rules = []Rule{{100, 77}}
-			f.Host.In = Route{Dst: block("0.0.0.0/0"), Dev: "corp0", Table: 77, Type: typeAway}
+			onHost(f).AddLink("corp0", "device", "52:54:00:00:00:b9")
+			onHost(f).AddRoute("0.0.0.0/0 dev corp0 table 77")
+			onHost(f).AddRuleFrom(100, "172.16.0.0/22", 77)
 		})},
-		{"neighbour by hand", cause.Neighbour, distant(func(f *Facts) { f.Host.Resident.MAC = "02:00:00:00:00:99" })},
-		{"neighbour gone", "", distant(func(f *Facts) { f.Host.Resident = Neigh{} })},
+		{"neighbour by hand", cause.Neighbour, distant(func(f *Facts) {
+			onHost(f).SetNeighbour("vethb1", "172.16.4.2", wrongMAC, unix.NUD_PERMANENT)
+		})},
+		{"neighbour gone", "", distant(func(f *Facts) { onHost(f).DelNeighbour("172.16.4.2") })},
 		{"forward filter", cause.ForwardDrop, near(func(f *Facts) { f.Host.Filters.Append(dropping("ip", "forward")) })},
-		{"beside: host route gone", cause.HostRoute, routedBeside(func(a, b *Facts) {
-			a.Host.Out, a.Host.Plain, b.Host.In, b.Host.Back = nowhere, nowhere, nowhere, nowhere
-		})},
+		{"beside: host route gone", cause.HostRoute, routedBeside(func(a, _ *Facts) { onHost(a).DelRoute("172.16.0.3/32") })},
 		{"beside: forwarding", cause.Forwarding, routedBeside(func(a, _ *Facts) {
-			a.Host.Forwarding["vetha1"], a.Host.Out = "0", refused("no route to host")
+			onHost(a).Dev("vetha1").IPv4[nlx.ConfForwarding] = 0
 		})},
 		{"beside: forward filter", cause.ForwardDrop, routedBeside(func(a, _ *Facts) { a.Host.Filters.Append(dropping("ip", "forward")) })},
 		{"beside: the other's host end down", cause.HostLinkDown, routedBeside(func(a, b *Facts) {
-			a.Host.RemoteEnd.Up, a.Host.Out, a.Host.Plain = false, nowhere, nowhere
-			b.Host.HostEnd.Up, b.Guest.Link.Carrier, b.Host.Back, b.Host.Resident = false, false, nowhere, Neigh{}
+			onHost(a).SetDown("vetha2")
+			inside(b).LoseCarrier("eth0")
 		})},
 		{"the address of the gateway on the host", "", near(func(f *Facts) {
-			f.Host.Uplink.Addrs = append(f.Host.Uplink.Addrs, netip.MustParsePrefix("169.254.1.1/16"))
+			f.Host.Addrs = append(f.Host.Addrs, nlx.Addr{Index: 1, Prefix: block("169.254.1.1/16")})
 		})},
 	} {
 		tr := f.t()

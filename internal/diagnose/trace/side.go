@@ -4,14 +4,21 @@ import (
 	"slices"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/linux/noderules"
 )
 
-// Side judges what Collect has found: this node's part of the way. Pure.
+// Side evaluates this node's part of a path, in both directions.
 func Side(f *Facts) *api.TraceSide {
+	nextHop := f.Host.Neighbour(f.Uplink().Name, f.nextHopAddr())
 	s := &api.TraceSide{
-		Node: f.Node, Leave: Leave(f), Enter: append(Enter(f), Names(f)...), MACs: f.Host.MACs,
-		NextHopMAC: f.Host.Hop.MAC, Static: f.Host.Hop.Permanent, Answers: f.Host.Answers, Asked: f.Host.Asked,
+		Node: f.Node, Leave: Leave(f), Enter: append(Enter(f), Names(f)...),
+		NextHopMAC: nextHop.MAC, Static: nextHop.Permanent, Answers: f.Answers, Asked: f.Asked,
 		Masqueraded: !f.Answering && f.Lease.IsValid() && f.ConnectedAddress.IsValid(),
+	}
+	for _, l := range f.Host.Links {
+		if l.Group != noderules.LinkGroup && len(l.HardwareAddr) == 6 {
+			s.MACs = append(s.MACs, l.HardwareAddr.String())
+		}
 	}
 	if f.Endpoint.Known && !f.Endpoint.Up { // it has no link and no route, so each other hop would name a false cause
 		p := &path{f: f}

@@ -1,16 +1,15 @@
-// Package trace follows a packet from one end to another, hop by hop, and names
-// the first that is broken, with its cause and what to type.
+// Package trace has the rules for the hops of a packet's path. Each rule stands in the file of its hop, with its
+// condition, its message and its fix. It is a function of Facts: what the path should be, and the snapshots of the
+// host and the container.
 //
-// Collect asks the kernel of one node; it changes nothing and sends nothing but one
-// ARP request for the next hop. Leave and Enter, which are pure, judge what it
-// found: the way from this node's end to the wire, and from the wire to it. Join
-// puts the sides of two nodes together, each of which has judged its own.
+// For `stellar trace`, Side evaluates one node's hops, and Join combines the sides of two nodes. `stellar check`
+// evaluates the same hops through the functions whose names end in Findings.
 //
-// A hop is BROKEN only when every packet ends there. What cannot be judged from
-// here is WARN, or UNKNOWN, and never a cause.
+// A hop is BROKEN only if every packet ends there. Anything less certain is WARN or UNKNOWN, and never a cause.
 package trace
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -48,12 +47,34 @@ const (
 	whatClient     = "client"
 )
 
-// verdict is what is wrong with a hop.
+// verdict is the result of a rule.
 type verdict struct {
 	state  api.TraceState
 	code   string
 	detail string
 	fix    cause.Fix
+	// severity is that of check's finding, or empty if check omits the verdict.
+	severity string
+	// subject is that of check's finding, if it differs from the hop's subject.
+	subject string
+}
+
+// about sets the subject of check's finding.
+func (v verdict) about(subject string) verdict {
+	v.subject = subject
+	return v
+}
+
+// asWarning makes check report the verdict as a warning.
+func (v verdict) asWarning() verdict {
+	v.severity = api.SeverityWarning
+	return v
+}
+
+// traceOnly makes check omit the verdict, because the state is temporary, or the user may have chosen it.
+func (v verdict) traceOnly() verdict {
+	v.severity = ""
+	return v
 }
 
 // broken makes the verdict of a hop at which packets end.
@@ -67,7 +88,9 @@ func doubt(code, mend, format string, args ...any) verdict {
 
 // brokenFix is like broken, for a fix that may have a caveat.
 func brokenFix(code string, fix cause.Fix, format string, args ...any) verdict {
-	return verdict{state: api.TraceBroken, code: code, detail: fmt.Sprintf(format, args...), fix: fix}
+	return verdict{
+		state: api.TraceBroken, severity: api.SeverityError, code: code, detail: fmt.Sprintf(format, args...), fix: fix,
+	}
 }
 
 // doubtFix is like doubt, for a fix that may have a caveat.
@@ -99,6 +122,8 @@ func worst(vs ...verdict) verdict {
 type path struct {
 	f    *Facts
 	hops []api.TraceHop
+	// findings has the hops that check reports.
+	findings []api.CheckFinding
 	// label is the conntrack label that Stellar's rules give the connection, or 0.
 	label int
 }
@@ -108,6 +133,12 @@ func (p *path) add(what, subject string, v verdict) {
 		v.fix.Text, v.fix.Caveat.Keep = ipv6Commands.Replace(v.fix.Text), ipv6Commands.Replace(v.fix.Caveat.Keep)
 	}
 	p.hops = append(p.hops, v.hop(p.f.Node, what, subject))
+	if v.severity != "" {
+		p.findings = append(p.findings, api.CheckFinding{
+			Code: v.code, Severity: v.severity, Subject: cmp.Or(v.subject, subject),
+			Message: v.detail, Mend: v.fix.Text, Caveat: api.Caveat(v.fix.Caveat),
+		})
+	}
 }
 
 func (v verdict) hop(node, what, subject string) api.TraceHop {

@@ -11,35 +11,24 @@ import (
 	"text/tabwriter"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/testx/fakehost"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
 func addr(s string) netip.Addr    { return netip.MustParseAddr(s) }
 func block(s string) netip.Prefix { return netip.MustParsePrefix(s) }
-func blocks(s string) []prefix    { return []prefix{block(s)} }
-func up(name, mac string) Link {
-	return Link{Name: name, Exists: true, Up: true, Carrier: true, MTU: 1500, MAC: mac}
-}
-func local(dst, dev string) Route {
-	return Route{Dst: block(dst), Dev: dev, Type: typeLocal, Table: tableLocal}
-}
-func onLink(dst, dev string) Route {
-	return Route{Dst: block(dst), Dev: dev, Type: typeAway, Table: tableMain}
-}
-func refused(text string) Route { return Route{Err: text} }
 
-func via(dst, gateway, dev string) Route {
-	return Route{Dst: block(dst), Via: addr(gateway), Routed: true, Dev: dev, Type: typeAway, Table: tableMain}
-}
+// onHost and inside edit the snapshots of the host and of the container.
+func onHost(f *Facts) fakehost.Namespace { return fakehost.Of(f.Host) }
+func inside(f *Facts) fakehost.Namespace { return fakehost.Of(f.Container) }
 
-func ours(r Route) Route {
-	r.Ours = true
-	return r
-}
+// wrongMAC belongs to no interface.
+const wrongMAC = "02:00:00:00:00:99"
 
 func container(node, name, a string) api.TraceEnd {
 	return api.TraceEnd{Kind: api.TraceContainer, Node: node, Namespace: "default", Container: name, Address: addr(a)}
@@ -60,30 +49,34 @@ func healthy(node string) *Facts {
 	f.NextHop, f.HostIP, f.PeerSubnet, f.Subnet, f.Gateway = addr(peer), addr(own), block(b+".0/22"), block(a+".0/22"), addr(a+".1")
 	f.Network, f.Masquerade, f.BridgeName = block("172.16.0.0/12"), true, "stellar0"
 	f.Endpoint = Endpoint{Known: true, Up: true, State: "attached"}
-	guest, bridge, uplink := "02:73:00:00:00:"+node+"1", "02:75:00:00:00:"+node+"0", "52:54:00:00:00:"+node+"0"
-	eth0 := up("eth0", guest)
-	eth0.Addrs = blocks(a + ".2/22")
-	f.Guest = &Guest{PID: 4711, Link: eth0, Route: via("0.0.0.0/0", a+".1", "eth0"), HopAddr: f.Gateway, Hop: Neigh{Exists: true, MAC: bridge, State: "reachable"}}
-	h := &f.Host
-	h.HostEnd = up("veth"+node+"1", "02:74:00:00:00:"+node+"1")
-	h.HostEnd.Master, h.HostEnd.Forwards = "stellar0", true
-	h.Bridge = up("stellar0", bridge)
-	h.Bridge.Addrs = blocks(a + ".1/22")
-	h.MAC, h.LocalPort = guest, h.HostEnd.Name
-	h.Forwarding = map[string]string{"stellar0": "1", "eth0": "1"}
-	h.RPFilter = map[string]int{"stellar0": 0, "eth0": 0}
-	to := ours(via(b+".0/22", peer, "eth0"))
-	h.Out, h.Plain, h.Main = to, to, to
-	h.In, h.Back = onLink(a+".0/22", "stellar0"), onLink(a+".0/22", "stellar0")
-	h.ToNextHop = onLink("192.0.2.0/24", "eth0")
-	h.Uplink, h.Arrival, h.DefaultLink = up("eth0", uplink), up("eth0", uplink), "eth0"
-	other := map[string]string{"a": "b", "b": "a"}[node]
-	h.HopAddr, h.Hop = addr(peer), Neigh{Exists: true, MAC: "52:54:00:00:00:" + other + "0", State: "reachable"}
-	h.Answers, h.Asked = []string{h.Hop.MAC}, true
-	h.Resident = Neigh{Exists: true, MAC: guest, State: "stale"}
-	h.MACs = []string{uplink, bridge}
+	peerMAC := "52:54:00:00:00:" + f.Remote.Node + "0"
+	f.Answers, f.Asked = []string{peerMAC}, true
+	h := fakehost.New()
+	h.AddLink("eth0", "device", "52:54:00:00:00:"+node+"0", own+"/24")
+	h.AddLink("stellar0", "bridge", "02:75:00:00:00:"+node+"0", a+".1/22")
+	h.AddRoute("0.0.0.0/0 via 192.0.2.254 dev eth0")
+	h.AddRoute("172.16.0.0/12 type unreachable proto stellar")
+	h.AddRoute(b + ".0/22 via " + peer + " dev eth0 proto stellar")
+	h.SetNeighbour("eth0", peer, peerMAC, unix.NUD_REACHABLE)
 	h.Filters = stellarTable(a + ".0/22")
+	f.Host = h.Snapshot
+	attach(f)
 	return f
+}
+
+// attach creates the local container, and connects it to the bridge.
+func attach(f *Facts) {
+	name, own := f.Local.Container, f.Local.Address.String()
+	f.Place = Place{PID: 4711, Ifname: "eth0", HostIfname: "veth" + name, MAC: "02:73:00:00:00:" + name}
+	h, c := onHost(f), fakehost.New()
+	h.AddLink(f.HostIfname, "veth", "02:74:00:00:00:"+name)
+	h.SetMaster(f.HostIfname, "stellar0")
+	h.SetFDB(f.MAC, f.HostIfname)
+	h.SetNeighbour("stellar0", own, f.MAC, unix.NUD_STALE)
+	c.AddLink("eth0", "veth", f.MAC, own+"/22")
+	c.AddRoute("0.0.0.0/0 via " + f.Gateway.String() + " dev eth0")
+	c.SetNeighbour("eth0", f.Gateway.String(), h.Dev("stellar0").HardwareAddr.String(), unix.NUD_REACHABLE)
+	f.Container = c.Snapshot
 }
 
 func nft(doc string) firewall.Ruleset {
@@ -184,20 +177,13 @@ func across(change func(a, b *Facts)) api.Trace {
 // switched is the way between two containers of a.
 func switched(change func(a, b *Facts)) api.Trace {
 	a, b := healthy("a"), healthy("a")
-	for _, f := range []*Facts{a, b} {
-		f.SameNode, f.Switched, f.NextHop, f.PeerSubnet = true, true, netip.Addr{}, prefix{}
-		f.Host.RemoteEnd = f.Host.HostEnd
-		f.Guest.Route = onLink("172.16.0.0/22", "eth0")
+	b.Local, b.Host, b.Answering = container("a", "a2", "172.16.0.3"), a.Host, true
+	attach(b)
+	for f, other := range map[*Facts]*Facts{a: b, b: a} {
+		f.SameNode, f.Switched, f.NextHop, f.PeerSubnet = true, true, netip.Addr{}, netip.Prefix{}
+		f.Remote, f.RemoteIfname, f.RemoteMAC = other.Local, other.HostIfname, other.MAC
+		inside(f).SetNeighbour("eth0", other.Local.Address.String(), other.MAC, unix.NUD_REACHABLE)
 	}
-	second := container("a", "a2", "172.16.0.3")
-	b.Answering = true
-	b.Local, b.Remote, a.Remote = second, a.Local, second
-	b.Guest.Link.Addrs, b.Guest.Link.MAC, b.Host.MAC = blocks("172.16.0.3/22"), "02:73:00:00:00:a2", "02:73:00:00:00:a2"
-	b.Host.HostEnd.Name, b.Host.LocalPort = "vetha2", "vetha2"
-	a.Host.RemoteEnd.Name, a.Host.RemotePort, a.Host.RemoteMAC = "vetha2", "vetha2", b.Host.MAC
-	b.Host.RemoteEnd.Name, b.Host.RemotePort, b.Host.RemoteMAC = "vetha1", "vetha1", a.Host.MAC
-	a.Guest.HopAddr, a.Guest.Hop = b.Local.Address, Neigh{Exists: true, MAC: b.Host.MAC, State: "reachable"}
-	b.Guest.HopAddr, b.Guest.Hop = a.Local.Address, Neigh{Exists: true, MAC: a.Host.MAC, State: "reachable"}
 	change(a, b)
 	return Join(a.Local, b.Local, Side(a), Side(b), nil)
 }
@@ -206,10 +192,8 @@ func switched(change func(a, b *Facts)) api.Trace {
 func wayOut(change func(*Facts)) api.Trace {
 	f := healthy("a")
 	f.Remote = api.TraceEnd{Kind: api.TraceOutside, Address: addr("198.51.100.1")}
-	f.NextHop, f.PeerSubnet = netip.Addr{}, prefix{}
-	r := via("0.0.0.0/0", "192.0.2.254", "eth0")
-	f.Host.Out, f.Host.Plain, f.Host.Main, f.Host.ToNextHop = r, r, r, Route{}
-	f.Host.HopAddr = addr("192.0.2.254")
+	f.NextHop, f.PeerSubnet = netip.Addr{}, netip.Prefix{}
+	onHost(f).SetNeighbour("eth0", "192.0.2.254", f.Answers[0], unix.NUD_REACHABLE)
 	change(f)
 	return Join(f.Local, f.Remote, Side(f), nil, nil)
 }
@@ -218,13 +202,11 @@ func wayOut(change func(*Facts)) api.Trace {
 func ownHost(change func(a, b *Facts)) api.Trace {
 	c, h := healthy("a"), healthy("a")
 	for _, f := range []*Facts{c, h} {
-		f.SameNode, f.NextHop, f.PeerSubnet = true, netip.Addr{}, prefix{}
-		f.Host.Uplink, f.Host.Arrival, f.Host.HopAddr = Link{}, Link{}, netip.Addr{}
+		f.SameNode, f.NextHop, f.PeerSubnet = true, netip.Addr{}, netip.Prefix{}
 	}
-	h.Local, h.Remote, h.Guest, h.Endpoint, h.Answering = machine("a", "192.0.2.1"), c.Local, nil, Endpoint{}, true
+	h.Local, h.Remote, h.Container, h.Endpoint, h.Answering = machine("a", "192.0.2.1"), c.Local, nil, Endpoint{}, true
 	c.Remote = h.Local
-	c.Host.Out = local("192.0.2.1/32", "lo")
-	h.Host.Plain = onLink("172.16.0.0/22", "stellar0")
+	h.Host, h.Place = c.Host, Place{RemoteIfname: c.HostIfname}
 	change(c, h)
 	return Join(c.Local, h.Local, Side(c), Side(h), nil)
 }
@@ -235,9 +217,7 @@ func hosts() api.Trace {
 	a.Local, b.Local = machine("a", "192.0.2.1"), machine("b", "192.0.2.2")
 	a.Remote, b.Remote = b.Local, a.Local
 	for _, f := range []*Facts{a, b} {
-		f.Guest, f.Endpoint, f.PeerSubnet = nil, Endpoint{}, prefix{}
-		f.Host.Plain = onLink("192.0.2.0/24", "eth0")
-		f.Host.In = local("192.0.2.1/32", "lo")
+		f.Container, f.Endpoint, f.PeerSubnet = nil, Endpoint{}, netip.Prefix{}
 	}
 	return Join(a.Local, b.Local, Side(a), Side(b), nil)
 }

@@ -1,0 +1,126 @@
+package host
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/routes"
+)
+
+// Router makes the routing decisions of a namespace. *nlx.Conn implements it.
+type Router interface {
+	LookupRoute(nlx.Query) (nlx.Lookup, error)
+	LookupNextHop(netip.Addr) (nlx.Lookup, error)
+}
+
+// Route is a routing decision. The zero value means that no lookup was possible.
+type Route struct {
+	nlx.Lookup
+	Dev string // the outgoing interface
+}
+
+// Usable reports whether the kernel forwards or delivers packets by the route.
+func (r Route) Usable() bool {
+	return r.Err == nil && (r.Type == unix.RTN_UNICAST || r.Type == unix.RTN_LOCAL)
+}
+
+// Invalid reports whether the kernel has rejected the packet's source address, or has found a blackhole route.
+func (r Route) Invalid() bool { return errors.Is(r.Err, unix.EINVAL) || errors.Is(r.Err, unix.EXDEV) }
+
+// Ours reports whether Stellar has added the route.
+func (r Route) Ours() bool { return r.Protocol == routes.Protocol }
+
+// NextHop returns the neighbour to which the route leads a packet for dst. It is zero if the route is not usable.
+func (r Route) NextHop(dst netip.Addr) netip.Addr {
+	switch {
+	case !r.Usable():
+		return netip.Addr{}
+	case r.Routed:
+		return r.Via
+	}
+	return dst
+}
+
+// String formats the route as ip(8) does.
+func (r Route) String() string {
+	if r.Err != nil {
+		return r.Err.Error()
+	}
+	text := r.Dst.String()
+	if r.Dst.Bits() == 0 {
+		text = "default"
+	}
+	if r.Type == unix.RTN_LOCAL {
+		text = "local " + text
+	}
+	if r.Via.IsValid() {
+		text += " via " + r.Via.String()
+	}
+	if r.Dev != "" {
+		text += " dev " + r.Dev
+	}
+	if r.Table != unix.RT_TABLE_MAIN && r.Table != unix.RT_TABLE_LOCAL && r.Table != 0 {
+		text += " table " + strconv.Itoa(int(r.Table))
+	}
+	return text
+}
+
+// Route returns the kernel's decision for a packet. It asks the kernel once for each query, so call it before Close.
+func (s *Snapshot) Route(q nlx.Query) Route {
+	known := s.indexed().routes
+	if _, ok := known[q]; !ok && q.Dst.IsValid() {
+		known[q] = s.routeOf(s.Router.LookupRoute(q))
+	}
+	return known[q]
+}
+
+// RouteTo returns the route of a packet that the namespace itself sends.
+func (s *Snapshot) RouteTo(dst netip.Addr) Route { return s.Route(nlx.Query{Dst: dst}) }
+
+// RouteFrom returns the route of a packet that arrives on an interface. It is zero if the interface does not exist.
+func (s *Snapshot) RouteFrom(dev string, src, dst netip.Addr) Route {
+	l, exists := s.Link(dev)
+	if !exists {
+		return Route{}
+	}
+	return s.Route(nlx.Query{Dst: dst, Src: src, In: l.Index})
+}
+
+// RouteToNextHop returns the route by which the kernel would reach addr as another route's gateway.
+func (s *Snapshot) RouteToNextHop(addr netip.Addr) Route {
+	if !addr.IsValid() {
+		return Route{}
+	}
+	return s.routeOf(s.Router.LookupNextHop(addr))
+}
+
+// MainRoute returns the route that the main table has for an address, whatever the policy rules say.
+func (s *Snapshot) MainRoute(dst netip.Addr) Route {
+	best := nlx.Lookup{Err: unix.ENETUNREACH}
+	for _, r := range s.Tables {
+		if r.Table != unix.RT_TABLE_MAIN || !r.Dst.Contains(dst) {
+			continue
+		}
+		isBetter := cmp.Or(cmp.Compare(r.Dst.Bits(), best.Dst.Bits()), cmp.Compare(best.Metric, r.Metric)) > 0
+		if isBetter {
+			best = nlx.Lookup{Route: r.Route, Table: r.Table}
+		}
+	}
+	return s.routeOf(best, nil)
+}
+
+func (s *Snapshot) routeOf(answer nlx.Lookup, err error) Route {
+	if err != nil {
+		answer.Err, s.lookupErr = err, cmp.Or(s.lookupErr, err)
+	}
+	return Route{Lookup: answer, Dev: s.LinkName(answer.Index)}
+}
+
+// LookupErr returns the error of the first route lookup that the kernel has not answered. A diagnosis that rests on
+// such a lookup is void.
+func (s *Snapshot) LookupErr() error { return s.lookupErr }

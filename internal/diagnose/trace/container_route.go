@@ -1,0 +1,128 @@
+package trace
+
+import (
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/host"
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// RouteFindings evaluates only the container's route to f.Remote.
+func RouteFindings(f *Facts) []api.CheckFinding {
+	p := &path{f: f}
+	p.containerRoute()
+	return p.findings
+}
+
+// routeInContainer returns the container's route to Remote.
+func (f *Facts) routeInContainer() host.Route {
+	q := nlx.Query{Dst: f.Remote.Address}
+	if f.Bound && f.Container.HasAddress(f.Ifname, f.Local.Address) {
+		q.Src = f.Local.Address
+	}
+	return f.Container.Route(q)
+}
+
+// containerRoute adds the hop for the container's choice of an interface and a next hop.
+func (p *path) containerRoute() {
+	f, r := p.f, p.f.routeInContainer()
+	v := f.wrongInterface(r)
+	if r.Dev == f.Ifname || r.Type == unix.RTN_LOCAL {
+		v = f.containerGateway(r)
+	}
+	p.add(whatRoute, f.Local.String(), v)
+}
+
+// wrongInterface explains why the container does not send to Remote by its interface.
+func (f *Facts) wrongInterface(r host.Route) verdict {
+	dst := f.Remote.Address
+	bySibling := slices.Contains(f.Endpoint.Siblings, r.Dev)
+	isMissing := r.Err != nil || bySibling
+	hasSourceRule := slices.ContainsFunc(f.Container.Rules, func(rule nlx.PolicyRule) bool {
+		return rule.Lookup && rule.Src.IsSingleIP() && rule.Src.Addr() == f.Local.Address
+	})
+	switch {
+	case isMissing && !f.ContainerLink().Up():
+		return unknown("no route to %s: %s is down", dst, f.Ifname)
+	case isMissing && !f.Container.HasAddress(f.Ifname, f.Local.Address):
+		return unknown("no route to %s: %s lacks its address", dst, f.Ifname)
+	case f.Lease.IsValid() && f.Answering && !f.isOnContainerLink():
+		return fine("it answers the gateway %s, to which the host translates %s", f.Gateway, dst)
+	case (f.Wall.blocks() || f.Closed.blocks()) && !bySibling: // A later hop names the isolation.
+		return unknown("no route to %s by %s: it is outside the container's networks", dst, f.Ifname)
+	case r.Err != nil:
+		return broken(cause.ContainerRoute, f.repair(), "%s has no route to %s: %v", f.Local, dst, r.Err)
+	case f.Bound && (bySibling || f.Secondary && !hasSourceRule):
+		return broken(cause.ContainerRoute, f.repair(),
+			"%s lacks the source rule for %s or its route: packets from that address leave by %s instead of %s",
+			f.Local, f.Local.Address, r.Dev, f.Ifname)
+	case bySibling:
+		return broken(cause.ContainerRoute, f.repair(),
+			"%s lacks the route to %s by %s: it sends by %s, which is in another network", f.Local, dst, f.Ifname, r.Dev)
+	case f.Secondary && f.Remote.Kind != api.TraceContainer:
+		return unknown("packets to %s leave by %s, which does not lead to this host", dst, r.Dev)
+	}
+	// The container's program may have added that interface on purpose, as a VPN does.
+	return broken(cause.ContainerRoute, f.inContainer("ip route get %s", dst),
+		"%s routes %s out of %s instead of %s: %s", f.Local, dst, r.Dev, f.Ifname, r).traceOnly()
+}
+
+// isOnContainerLink reports whether Remote is in a subnet of the container's interface.
+func (f *Facts) isOnContainerLink() bool {
+	for _, subnet := range f.Container.AddrsOf(f.Ifname) {
+		if subnet.Contains(f.Remote.Address) {
+			return true
+		}
+	}
+	return false
+}
+
+// containerGateway evaluates the next hop of a route by the container's interface.
+func (f *Facts) containerGateway(r host.Route) verdict {
+	dst := f.Remote.Address
+	isBehindGateway := f.Routed || f.Network.Contains(dst) && (f.IPv6 || !f.Subnet.Contains(dst))
+	isDockers := f.Lease.IsValid()
+	if !isBehindGateway || isDockers || r.Type != unix.RTN_UNICAST || r.NextHop(dst) == f.Gateway {
+		return fine("%s", r)
+	}
+	fix := f.repair()
+	if r.Default() && f.Routed && !f.IPv6 { // A repair leaves the container's own default route alone.
+		fix = f.inContainer("ip route replace default via %s dev %s onlink", f.Gateway, f.Ifname)
+	}
+	return broken(cause.ContainerRoute, fix, "the route of %s to %s does not use the gateway %s: %s",
+		f.Local, dst, f.Gateway, r)
+}
+
+// DefaultRouteFindings checks that a container has exactly one preferred default route. f.Remote is an address
+// outside the cluster.
+func DefaultRouteFindings(f *Facts) []api.CheckFinding {
+	var devs []string
+	defaults := f.Container.Defaults()
+	for _, r := range defaults {
+		if r.Metric == defaults[0].Metric {
+			devs = append(devs, f.Container.LinkName(r.Index))
+		}
+	}
+	if len(devs) == 1 {
+		return RouteFindings(f)
+	}
+	v := broken(cause.DefaultRoute, f.inContainer("ip route delete default dev %s", f.Ifname),
+		"%s has %d default routes, through %s: replies may leave by the wrong interface",
+		f.Local, len(devs), strings.Join(devs, " and "))
+	if len(devs) == 0 {
+		fix := f.repair()
+		if f.Secondary {
+			fix = f.inContainer("ip route add default via %s dev %s", f.Gateway, f.Ifname)
+		}
+		v = doubt(cause.DefaultRoute, fix,
+			"%s has no default route: it reaches no address outside of its networks", f.Local).asWarning()
+	}
+	p := &path{f: f}
+	p.add(whatRoute, f.Local.String(), v)
+	return p.findings
+}
