@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vishvananda/netlink"
-
 	"stellar.io/stellar/internal/linux/arp"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
@@ -95,9 +93,8 @@ func (c *collector) residents(ctx context.Context) error {
 	asked := 0
 	for _, e := range c.f.Endpoints {
 		l, ok := c.f.Link(e.HostIfname)
-		suspect := slices.ContainsFunc(c.f.Neighbours, func(n netlink.Neigh) bool {
-			return pins(n, e) && n.HardwareAddr.String() != netsetup.MACFor(e.Addr).String()
-		})
+		entry := c.f.Neighbour(e.HostIfname, e.Addr)
+		suspect := entry.Permanent && entry.MAC != netsetup.MACFor(e.Addr).String()
 		if !suspect || !ok || !l.Running() || asked == residentsMost {
 			continue
 		}

@@ -22,14 +22,10 @@ import (
 
 // Judge returns the findings, the root causes first. Pure.
 func Judge(f Facts) []api.CheckFinding {
-	j := &judgement{f: f}
+	j := &judgement{f: f, listCommands: []string{restartVPN}}
 	j.links()
-	for _, part := range f.byLink() {
-		j.f = part
-		j.endpoints()
-		j.insides()
-	}
-	j.f = f
+	j.gateway()
+	j.recordAll(f.ContainerFindings)
 	j.uplinkMTU()
 	j.resolvConfs()
 	j.formerNodes()
@@ -111,6 +107,12 @@ func (j *judgement) report(f cause.Finding) { j.record(apifinding.ForReport(f)) 
 
 func newFinding(severity cause.Severity, code, subject, message string, fix cause.Fix) api.CheckFinding {
 	return apifinding.ForReport(cause.Finding{Severity: severity, Code: code, Subject: subject, Message: message}.WithFix(fix))
+}
+
+func (j *judgement) recordAll(found []api.CheckFinding) {
+	for _, f := range found {
+		j.record(f)
+	}
 }
 
 // record adds a finding, unless it is there already.

@@ -54,7 +54,7 @@ func healthy() Facts {
 		Links: []nlx.Link{
 			{LinkAttrs: netlink.LinkAttrs{Index: 2, Name: "eth0", HardwareAddr: mac(macA), MTU: 1500, Flags: net.FlagUp | net.FlagRunning}},
 			{LinkAttrs: netlink.LinkAttrs{Index: 3, Name: "stellar0", MTU: 1500, Flags: net.FlagUp | net.FlagRunning}, Kind: "bridge"},
-			{LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "vethx", MTU: 1500, MasterIndex: 3, Flags: net.FlagUp | net.FlagRunning}, Kind: "veth"},
+			{LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "vethx", MTU: 1500, MasterIndex: 3, Flags: net.FlagUp | net.FlagRunning}, Kind: "veth", Forwarding: true},
 		},
 		Addrs: []nlx.Addr{{Index: 2, Prefix: netip.MustParsePrefix("192.0.2.1/24")}, {Index: 3, Prefix: netip.MustParsePrefix("172.16.0.1/22")}},
 		Tables: []nlx.TableRoute{
@@ -101,22 +101,6 @@ func nft(port int) func(*Facts) {
 	}
 }
 
-// inside is a healthy container with one change.
-func inside(change func(*Inside)) func(*Facts) {
-	return func(f *Facts) {
-		address := netip.MustParseAddr("172.16.0.2")
-		in := Inside{
-			Who: "default/a1", Ifname: "eth0", HostIfname: "vethx", Address: address, MAC: macA, Out: true,
-			Own: nlx.Link{LinkAttrs: netlink.LinkAttrs{Index: 2, HardwareAddr: mac(macA)}}, Snapshot: host.Snapshot{
-				Addrs: []nlx.Addr{{Index: 2, Prefix: netip.PrefixFrom(address, 22)}}, Tables: []nlx.TableRoute{connected("0.0.0.0/0", 254)},
-			},
-			Way: &nlx.Lookup{Route: nlx.Route{Index: 2, Via: netip.MustParseAddr("172.16.0.1")}},
-		}
-		change(&in)
-		f.Insides = []Inside{in}
-	}
-}
-
 func link(f *Facts, name string) *nlx.Link {
 	i := slices.IndexFunc(f.Links, func(l nlx.Link) bool { return l.Name == name })
 	return &f.Links[i]
@@ -153,24 +137,6 @@ func TestJudge(t *testing.T) {
 		{"host end down", func(f *Facts) { link(f, "vethx").Flags = 0 }, []string{cause.HostLinkDown}},
 		{"host end out", func(f *Facts) { link(f, "vethx").MasterIndex = 0 }, []string{cause.HostLinkBridge}},
 		{"container's end down", func(f *Facts) { link(f, "vethx").Flags &^= net.FlagRunning }, []string{cause.ContainerLinkDown}},
-		{"one default route", inside(func(*Inside) {}), nil},
-		{"two default routes", inside(func(in *Inside) { in.Tables = append(in.Tables, in.Tables...) }), []string{cause.DefaultRoute}},
-		{"no default route", inside(func(in *Inside) { in.Tables = nil }), []string{cause.DefaultRoute}},
-		{"no default route, and down", func(f *Facts) {
-			inside(func(in *Inside) { in.Tables, in.Way = nil, &nlx.Lookup{Err: unix.ENETUNREACH} })(f)
-			link(f, "vethx").Flags &^= net.FlagRunning
-		}, []string{cause.ContainerLinkDown}},
-		{"container's address gone", inside(func(in *Inside) { in.Addrs, in.Tables = nil, nil }), []string{cause.ContainerAddress}},
-		{"container's hardware address changed", inside(func(in *Inside) { in.Own.HardwareAddr = mac(macX) }), []string{cause.ContainerMAC}},
-		{"container without a way", inside(func(in *Inside) { in.Tables, in.Way = nil, &nlx.Lookup{Err: unix.ENETUNREACH} }), []string{cause.ContainerRoute}},
-		{"container's way by somebody else", inside(func(in *Inside) { in.Way.Via = netip.MustParseAddr("172.16.0.9") }), []string{cause.ContainerRoute}},
-		{"container with a VPN of its own", inside(func(in *Inside) { in.Way.Index, in.Way.Via = 7, netip.Addr{} }), nil},
-		{"container's neighbour", inside(func(in *Inside) {
-			in.Neighbours = []netlink.Neigh{{LinkIndex: 2, IP: net.ParseIP("172.16.0.1"), HardwareAddr: mac(macX), State: unix.NUD_PERMANENT}}
-		}), []string{cause.ContainerNeighbour}},
-		{"container's neighbour, learned", inside(func(in *Inside) {
-			in.Neighbours = []netlink.Neigh{{LinkIndex: 2, IP: net.ParseIP("172.16.0.1"), HardwareAddr: mac(macX), State: unix.NUD_STALE}}
-		}), nil},
 		{"host without a default route", func(f *Facts) { f.Tables = slices.Delete(f.Tables, 2, 3) }, []string{cause.DefaultRoute}},
 		{"host without a default route, and without a network", func(f *Facts) { f.Tables = slices.Delete(f.Tables, 2, 3); f.Addrs = f.Addrs[1:] }, []string{cause.NodeAddress}},
 		{"host that leads all to a VPN", func(f *Facts) { f.Tables[2].Dst = netip.MustParsePrefix("128.0.0.0/1") }, nil},
@@ -335,7 +301,7 @@ func TestJudge(t *testing.T) {
 			t.Parallel()
 			f := healthy()
 			tt.change(&f)
-			found := Judge(f)
+			found := evaluate(f)
 			var got []string
 			for _, c := range found {
 				got = append(got, c.Code)

@@ -2,6 +2,7 @@ package check
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -23,7 +24,7 @@ type Given struct {
 	// containers. Collect adds the rest.
 	Facts
 	Wants      routes.Wants // zero Network: the node belongs to no cluster yet
-	Containers []Inside     // to look into, without Defaults
+	Containers []Inside     // to look into
 	// Needs are the ports that the agent would listen on; nil while it runs.
 	Needs []Port
 	// Callers returns the addresses from which the named peers send handshakes now. It is nil without an agent.
@@ -55,19 +56,19 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	if err := c.look(ctx); err != nil {
 		return f, err
 	}
+	c.doubt("filters", f.ReadFilters(ctx))
+	c.doubt("containers' neighbours", c.residents(ctx))
+	c.doubt("inside containers", c.containers(ctx))
 	c.uplinks()
 	c.ways()
 	c.doubt("routes to the outside", c.exits())
 	c.doubt("routes to containers", c.homeward())
 	c.sysctls()
-	c.doubt("filters", f.ReadFilters(ctx))
 	c.doubt("addresses of other nodes", c.peerSources(ctx))
 	c.doubt("source routing", c.sourceRouting())
 	c.doubt("guard", c.guard(ctx))
 	c.doubt("allowed sources", c.ingress(ctx))
 	c.doubt("arp", c.answers(ctx))
-	c.doubt("containers' neighbours", c.residents(ctx))
-	c.doubt("inside containers", c.insides(ctx))
 	c.doubt("large packets", c.paths(ctx))
 	c.doubt("addresses in use", c.uses())
 	c.doubt("published ports", c.shadowed())
@@ -94,56 +95,55 @@ type collector struct {
 
 func (c *collector) doubt(what string, err error) {
 	if err != nil {
-		c.f.Doubts = append(c.f.Doubts, fmt.Sprintf("%s: %v", what, err))
+		c.f.Doubts = appendOnce(c.f.Doubts, fmt.Sprintf("%s: %v", what, err))
 	}
 }
 
-// look takes the snapshot. What is not quite right gets a moment: a container may be
-// starting just now, or the agent putting a route right.
+// look lists the endpoints and the routes to other nodes. If a route is missing, the agent gets a moment to add it.
 func (c *collector) look(ctx context.Context) error {
-	for try := range 2 {
-		if try > 0 {
-			if !chans.Sleep(ctx, settle) {
-				return ctx.Err()
-			}
-			if err := c.f.Refresh(); err != nil {
-				return err
-			}
+	if c.f.IPv6.Prefix.IsValid() && c.f.IPv6.Host.Code == "" {
+		s, err := host.Open(-1, unix.AF_INET6)
+		if c.doubt("IPv6", err); err == nil {
+			c.f.IPv6.Snapshot = *s
 		}
-		var noRoutes error
-		all, err := netsetup.Look(-1)
-		if err != nil {
-			return err
-		}
-		c.f.Endpoints, c.f.Beside = nil, nil
-		for _, e := range all {
-			if e.Apart && !c.f.Routed {
-				c.f.Beside = append(c.f.Beside, e)
-			} else {
-				c.f.Endpoints = append(c.f.Endpoints, e)
-			}
-		}
-		if c.g.Wants.Network.IsValid() {
-			c.f.Routes, c.f.Conditions, noRoutes = routes.Look(-1, c.g.Wants)
-		}
-		if try > 0 || !c.f.changes() {
-			c.doubt("routes", noRoutes)
-			return nil
-		}
+	}
+	if err := c.list(); err != nil {
+		return err
+	}
+	isMissing := func(s routes.Status) bool { return s.State == routes.Missing }
+	if slices.ContainsFunc(c.f.Routes, isMissing) && chans.Sleep(ctx, settle) {
+		return c.refresh()
 	}
 	return nil
 }
 
-// changes reports whether something may be about to become right.
-func (f Facts) changes() bool {
-	return slices.ContainsFunc(f.Endpoints, func(e netsetup.Endpoint) bool {
-		l, ok := f.Link(e.HostIfname)
-		there := l.MasterIndex != 0
-		if f.Routed {
-			there = slices.ContainsFunc(f.Tables, func(r nlx.TableRoute) bool { return r.Index == e.HostIndex })
+// refresh takes the host's snapshots and lists anew.
+func (c *collector) refresh() error {
+	err := c.f.Refresh()
+	if c.f.IPv6.Links != nil {
+		err = errors.Join(err, c.f.IPv6.Refresh())
+	}
+	return errors.Join(err, c.list())
+}
+
+func (c *collector) list() error {
+	all, err := netsetup.Look(-1)
+	if err != nil {
+		return err
+	}
+	c.f.Endpoints, c.f.Beside = nil, nil
+	for _, e := range all {
+		if e.Apart && !c.f.Routed {
+			c.f.Beside = append(c.f.Beside, e)
+		} else {
+			c.f.Endpoints = append(c.f.Endpoints, e)
 		}
-		return ok && (!l.Running() || !there)
-	}) || slices.ContainsFunc(f.Routes, func(s routes.Status) bool { return s.State == routes.Missing })
+	}
+	if c.g.Wants.Network.IsValid() {
+		c.f.Routes, c.f.Conditions, err = routes.Look(-1, c.g.Wants)
+		c.doubt("routes", err)
+	}
+	return nil
 }
 
 // uplinks are the interfaces with this node's own address, those that lead to peers
@@ -232,14 +232,7 @@ func (c *collector) exits() error {
 
 // homeward asks how this host sends to its containers.
 func (c *collector) homeward() error {
-	routed := c.f.Beside
-	if c.f.Routed {
-		routed = c.f.Endpoints
-	}
 	var addrs []netip.Addr
-	for _, e := range routed {
-		addrs = append(addrs, e.Addr)
-	}
 	if c.f.Subnet.IsValid() {
 		for _, s := range c.f.senders() {
 			addrs = append(addrs, s.addr)

@@ -5,7 +5,9 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/feature"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules/layout"
@@ -26,40 +28,42 @@ type ConnectedContainer struct {
 	FirewallBlocks bool
 }
 
-// The connected check reports problems inside a container that cut it off from other machines. It applies to connected
-// Docker networks, in which a container keeps its Docker interface and gets a second one from Stellar.
-//
-// It returns true if the cause is the container's own firewall or routes. `stellar endpoint repair` cannot fix those.
-func (j *judgement) connected(in Inside) (ownCause bool) {
+// connectedFindings reports what cuts a container off from other machines in a connected Docker network, where the
+// container keeps its Docker interface and gets a second one from Stellar.
+func (f *Facts) connectedFindings(in Inside, path trace.Facts) (found []api.CheckFinding) {
 	c := in.Connected
 	if !c.Address.IsValid() {
-		return false
+		return nil
 	}
 	// A missing module has its own finding, and repairing the endpoint would not help.
-	lacksModule := slices.ContainsFunc(j.f.Machine.Missing, func(m feature.Missing) bool { return m.Feature == feature.Socket })
+	lacksModule := slices.ContainsFunc(f.Machine.Missing, func(m feature.Missing) bool { return m.Feature == feature.Socket })
 	if c.LacksTranslation && !lacksModule {
-		j.warn(cause.ContainerFilter, in.Who,
-			fmt.Sprintf("other machines do not reach servers in %s that listen only on %s: its nftables table `ip %s` is missing", c.Name, c.Address, layout.LinkTable(in.Ifname)),
-			cause.FixEndpoint(in.Who))
+		message := fmt.Sprintf("other machines do not reach servers in %s that listen only on %s: "+
+			"its nftables table `ip %s` is missing", c.Name, c.Address, layout.LinkTable(in.Ifname))
+		fix := cause.Fix{Text: cause.FixEndpoint(in.Who)}
+		found = append(found, newFinding(cause.Warning, cause.ContainerFilter, in.Who, message, fix))
 	}
-	if !c.FirewallBlocks && !in.routesPastInterface() {
-		return false
+	route := in.IPv4.RouteTo(path.Remote.Address)
+	if isDiverted := route.Usable() && route.Dev != in.Ifname && in.hasRouteToNetwork(); !isDiverted && !c.FirewallBlocks {
+		return found
 	}
-	fix := j.commandFor("a VPN container reads its local subnets only at its start, so restart it, and then any container that shares its network: docker restart", c.Name)
+	fix := cause.Fix{Text: restartVPN + " " + c.Name}
 	if c.HadInterfaceAtStart {
-		fix = "add the network's subnet to the local subnets in the container's VPN or firewall settings; this shows the subnet: stellar network inspect " + in.Network
+		fix.Text = "add the network's subnet to the local subnets in the container's VPN or firewall settings; " +
+			"this shows the subnet: stellar network inspect " + in.Network
 	}
-	j.error(cause.ContainerFilter, in.Who, fmt.Sprintf("the firewall or VPN inside %s blocks its connections to other machines in network %s", c.Name, in.Network), fix)
-	return true
+	message := fmt.Sprintf("the firewall or VPN inside %s blocks its connections to other machines in network %s", c.Name, in.Network)
+	return append(found, newFinding(cause.Error, cause.ContainerFilter, in.Who, message, fix))
 }
 
-// routesPastInterface reports whether the container bypasses its Stellar interface. This means that the route to the
-// Stellar network exists, but the kernel still chooses another interface.
-func (in Inside) routesPastInterface() bool {
-	hasRoute := slices.ContainsFunc(in.Tables, func(r nlx.TableRoute) bool {
+// restartVPN is followed by the names of containers.
+const restartVPN = "a VPN container reads its local subnets only at its start, so restart it, " +
+	"and then any container that shares its network: docker restart"
+
+// hasRouteToNetwork reports whether any routing table of the container has Stellar's route to its network.
+func (in Inside) hasRouteToNetwork() bool {
+	return slices.ContainsFunc(in.IPv4.Tables, func(r nlx.TableRoute) bool {
 		toOwnNetwork := !r.Default() && r.Dst.Contains(in.Address)
-		return toOwnNetwork && r.Index == in.Own.Index && r.Via.IsValid()
+		return toOwnNetwork && in.IPv4.LinkName(r.Index) == in.Ifname && r.Via.IsValid()
 	})
-	diverted := in.Way != nil && in.Way.Err == nil && in.Way.Index != in.Own.Index
-	return hasRoute && diverted
 }

@@ -48,7 +48,6 @@ func (h hostFindings) divertsSubnet() bool {
 func (h hostFindings) explains(f api.CheckFinding) bool {
 	uplinkIsDown := h.has(cause.UplinkDown, "")
 	hostIsCutOff := uplinkIsDown || h.has(cause.NodeAddress, "")
-	bridgeIsMissing := h.has(cause.BridgeMissing, "")
 	switch f.Code {
 	case cause.NoLeader: // The fix of this finding, a recovery, would do harm.
 		return hostIsCutOff || h.has(cause.PortFiltered, "")
@@ -67,19 +66,16 @@ func (h hostFindings) explains(f api.CheckFinding) bool {
 		addressIsWrong := h.has(cause.AddressDuplicate, f.Subject) || h.has(cause.Neighbour, f.Subject)
 		peerIsUnreachable := h.has(cause.NotAdjacent, f.Subject) || h.has(cause.PeerUnreachable, f.Subject)
 		return (uplinkIsDown && isPeersAgent) || addressIsWrong || peerIsUnreachable
-	case cause.DefaultRoute, cause.ContainerRoute, cause.ContainerNeighbour: // The kernel removes the routes of a link that goes down.
-		vethIsDown := h.has(cause.ContainerLinkDown, f.Subject) || h.has(cause.HostLinkDown, f.Subject)
-		return vethIsDown || (f.Subject == h.host && hostIsCutOff)
-	case cause.HostLinkBridge, cause.HostLinkDown, cause.FDB, cause.Forwarding, cause.PathMTU:
-		return bridgeIsMissing
-	case cause.ContainerLinkDown:
-		return bridgeIsMissing || h.has(cause.BridgeDown, "") || h.has(cause.HostLinkDown, f.Subject)
+	case cause.DefaultRoute:
+		return f.Subject == h.host && hostIsCutOff
+	case cause.Forwarding, cause.PathMTU:
+		return h.has(cause.BridgeMissing, "")
 	case cause.TunnelKey, cause.NoRelay, cause.WireGuard:
 		return hostIsCutOff
 	case cause.UDPFiltered:
 		return hostIsCutOff || h.has(cause.PeerUnreachable, f.Subject) || h.divertsSubnet()
 	case cause.HostRoute:
-		return h.has(cause.HostLinkDown, f.Subject) || h.has(cause.GatewayMissing, "")
+		return h.has(cause.GatewayMissing, "")
 	}
 	return false
 }

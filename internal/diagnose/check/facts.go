@@ -58,19 +58,21 @@ type Facts struct {
 	Uplinks  []string // that lead to other nodes, and out
 	Arrivals []string // of them, those by which packets come in
 	host.Snapshot
-	Endpoints  []netsetup.Endpoint
-	Beside     []netsetup.Endpoint   // those of other networks, which are on no bridge although the node has one
-	MACs       map[netip.Addr]string // of the containers, as the agent knows them; without one it is not judged
-	Insides    []Inside              // of the containers that run, as far as an agent knows them
-	Members    []directory.Endpoint  // the endpoints as the agent knows them, also the rejected ones
-	Names      map[string]string     // the engines' names of the containers, by NAMESPACE/ID
-	Docker     Docker
-	Sidecars   []agent.DetachedSidecar
-	Placements []api.Placement  // of the whole cluster
-	Adopted    []record.Service // the services that this agent has recorded by itself
-	Published  []Published      // ports of the host that lead to containers
-	Shadowed   []Shadowed       // programs that listen there
-	Forwarding map[string]bool  // of the bridge, or the hosts' ends, and the uplinks
+	Endpoints []netsetup.Endpoint
+	Beside    []netsetup.Endpoint   // those of other networks, which are on no bridge although the node has one
+	MACs      map[netip.Addr]string // of the containers, as the agent knows them; without one it is not judged
+	Insides   []Inside              // of the containers that run, as far as an agent knows them
+	// ContainerFindings are about the hops between the containers and the host.
+	ContainerFindings []api.CheckFinding
+	Members           []directory.Endpoint // the endpoints as the agent knows them, also the rejected ones
+	Names             map[string]string    // the engines' names of the containers, by NAMESPACE/ID
+	Docker            Docker
+	Sidecars          []agent.DetachedSidecar
+	Placements        []api.Placement  // of the whole cluster
+	Adopted           []record.Service // the services that this agent has recorded by itself
+	Published         []Published      // ports of the host that lead to containers
+	Shadowed          []Shadowed       // programs that listen there
+	Forwarding        map[string]bool  // of the bridge, or the hosts' ends, and the uplinks
 
 	Tunnel     string          // the device to nodes on other links, which says what it carries; "": none
 	Tunnels    []cause.Finding // what keeps packets from nodes on other links
@@ -108,37 +110,6 @@ type Facts struct {
 	IPv6    IPv6
 	Machine Machine
 	Doubts  []string
-}
-
-// Inside is the network namespace of a container.
-type Inside struct {
-	Who        string
-	Ifname     string // of our interface in it
-	HostIfname string
-	Address    netip.Addr // that it should have
-	MAC        string     // by which the node knows it; "": not known
-	Out        bool       // its default route should be ours
-	PID        int
-	NetNS      uint64 // its inode
-	Network    string
-	// IPv6Address is the one that the agent has given it; zero: none.
-	IPv6Address netip.Addr
-	// SkipDefault: the default route is judged at another of its interfaces, or it needs none.
-	SkipDefault bool
-	Siblings    []string // its interfaces in Stellar's other networks
-	Targets     []Target // only beside Siblings
-	// DockerResolver: 127.0.0.11 should answer.
-	DockerResolver bool
-	// Connected is zero unless the interface belongs to a connected Docker network.
-	Connected ConnectedContainer
-
-	// What was found there.
-	host.Snapshot
-	Own   nlx.Link    // of Ifname
-	Way   *nlx.Lookup // to other containers by the gateway; nil: there are none to be
-	Reply *nlx.Lookup // from Address to outside; nil: it is the only interface, with the default route
-	// LacksResolver: the rules for DockerResolver are missing.
-	LacksResolver bool
 }
 
 // Peer is another node.

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/cause"
@@ -28,7 +27,6 @@ type IPv6 struct {
 	Forwarding map[string]bool       // whether IPv6 is forwarded, by incoming interface
 	IgnoresRA  map[string]bool       // the uplinks that ignore router advertisements because forwarding is on
 	Routes     map[netip.Addr]string // the outgoing interface for each container and peer, or "" without a route
-	Insides    []IPv6Inside
 	IPv4Only   []IPv4Only
 }
 
@@ -52,13 +50,6 @@ type IPv6Peer struct {
 // sample returns an address that a container of the peer may have.
 func (p IPv6Peer) sample() netip.Addr { return p.Subnet.Addr().Next().Next() }
 
-// IPv6Inside describes the IPv6 configuration that was found inside a container.
-type IPv6Inside struct {
-	Who                           string
-	Address                       netip.Addr
-	HasAddress, HasRoute, HasNext bool // HasNext is true if the gateway's neighbour entry exists.
-}
-
 // IPv4Only is a published port whose program listens on IPv4 but not on IPv6.
 type IPv4Only struct {
 	Published
@@ -72,8 +63,6 @@ type guest6 struct {
 	addr   netip.Addr
 	device string
 }
-
-func (g guest6) who() string { return g.Owner.Namespace + "/" + g.Owner.ID }
 
 // guests6 returns the containers that have an IPv6 address, according to the agent or to the host's routes and
 // neighbour entries. It omits containers whose host interface has disappeared in the meantime.
@@ -129,11 +118,6 @@ func (f Facts) subnetRoute6(addr netip.Addr) string {
 		}
 	}
 	return ""
-}
-
-// isStatic reports whether a snapshot has a permanent neighbour entry for an address.
-func isStatic(s host.Snapshot, a netip.Addr) bool {
-	return slices.ContainsFunc(s.Neighbours, func(n netlink.Neigh) bool { return n.State&unix.NUD_PERMANENT != 0 && nlx.IP(n.IP) == a })
 }
 
 // uplink6 returns the interface of the host's IPv6 default route, or "" if no routing table has such a route.

@@ -75,27 +75,6 @@ func (j *judgement) kernel6() {
 			break // One restart fixes all interfaces.
 		}
 	}
-	for _, in := range v.Insides {
-		switch repair := cause.FixEndpoint(in.Who); {
-		case j.hasError(in.Who):
-		case !in.HasAddress:
-			j.error(cause.ContainerAddress, in.Who, fmt.Sprintf("%s lacks its IPv6 address %s", in.Who, in.Address), repair)
-		case !in.HasRoute:
-			j.error(cause.ContainerRoute, in.Who, in.Who+" has no IPv6 route to the cluster's prefix", repair)
-		case !in.HasNext:
-			j.error(cause.ContainerNeighbour, in.Who, in.Who+" lacks the static neighbour entry for its IPv6 gateway", repair)
-		}
-	}
-	for _, g := range guests {
-		repair := f.repair(cause.FixEndpoint(g.who()))
-		switch {
-		case j.hasError(g.who()), j.hasError(g.device):
-		case v.Routes[g.addr] != g.device:
-			j.error(cause.HostRoute, g.who(), fmt.Sprintf("the host's route to %s of %s is missing, or does not use %s", g.addr, g.who(), g.device), repair)
-		case !isStatic(v.Snapshot, g.addr):
-			j.error(cause.Neighbour, g.who(), fmt.Sprintf("the host lacks the static neighbour entry for %s of %s", g.addr, g.who()), repair)
-		}
-	}
 	for _, p := range v.Peers {
 		device, lookedUp := v.Routes[p.sample()]
 		expectsTunnel := p.Problem.Code == "" && f.Tunnel != ""

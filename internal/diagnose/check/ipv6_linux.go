@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/vishvananda/netns"
-	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
@@ -18,7 +17,6 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/linux/procfs"
-	"stellar.io/stellar/netsetup"
 )
 
 // listenerTime limits the search for IPv4-only listeners, because reading one container's socket table can take tens of
@@ -34,7 +32,7 @@ func IPv6Disabled() bool {
 // ipv6 fills in Facts.IPv6. If it finds a fault that the running agent would repair, it retries for a few seconds.
 func (c *collector) ipv6(ctx context.Context) (err error) {
 	v := &c.f.IPv6
-	if !v.Prefix.IsValid() || v.Host.Code != "" {
+	if v.Links == nil {
 		return nil
 	}
 	for attempt := 1; ; attempt++ {
@@ -66,13 +64,10 @@ func isRepairedByAgent(f api.CheckFinding) bool {
 // kernel6 reads the addresses, routes, neighbours and sysctls of the host and the containers.
 func (c *collector) kernel6() (err error) {
 	v := &c.f.IPv6
-	s, err := host.Open(-1, unix.AF_INET6)
-	if err != nil {
+	if err := v.Refresh(); err != nil {
 		return err
 	}
-	v.Close()
-	v.Snapshot = *s
-	v.Forwarding, v.IgnoresRA, v.Routes, v.Insides = map[string]bool{}, map[string]bool{}, map[netip.Addr]string{}, nil
+	v.Forwarding, v.IgnoresRA, v.Routes = map[string]bool{}, map[string]bool{}, map[netip.Addr]string{}
 	guests := c.f.guests6()
 	for _, name := range c.f.forwarders6(guests) {
 		if on, known := v.Forwards(name); known {
@@ -85,9 +80,6 @@ func (c *collector) kernel6() (err error) {
 		v.IgnoresRA[name] = accepts == "1" && forwards != "0"
 	}
 	var targets []netip.Addr
-	for _, g := range guests {
-		targets = append(targets, g.addr)
-	}
 	for _, p := range v.Peers[:min(len(v.Peers), samples)] {
 		targets = append(targets, p.sample())
 	}
@@ -97,38 +89,6 @@ func (c *collector) kernel6() (err error) {
 			return err
 		}
 		v.Routes[a] = v.LinkName(route.Index)
-	}
-	return c.insides6()
-}
-
-func (c *collector) insides6() error {
-	v := &c.f.IPv6
-	for _, in := range c.f.Insides {
-		if !v.Prefix.Prefix().Contains(in.IPv6Address) {
-			continue
-		}
-		found := IPv6Inside{Who: in.Who, Address: in.IPv6Address}
-		there, err := in.enter(func(ns netns.NsHandle, _ *nlx.Conn) (bool, error) {
-			s, err := host.Open(int(ns), unix.AF_INET6)
-			if err != nil {
-				return false, err
-			}
-			defer s.Close()
-			own, there := s.Link(in.Ifname)
-			found.HasAddress = slices.ContainsFunc(s.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr() == in.IPv6Address })
-			found.HasRoute = slices.ContainsFunc(s.Tables, func(r nlx.TableRoute) bool {
-				return r.Index == own.Index && r.Via == netsetup.IPv6Gateway && r.Dst.Contains(in.IPv6Address)
-			})
-			found.HasNext = isStatic(*s, netsetup.IPv6Gateway)
-			return there, err
-		})
-		switch {
-		case hasEnded(err):
-		case err != nil:
-			return fmt.Errorf("%s: %w", in.Who, err)
-		case there:
-			v.Insides = append(v.Insides, found)
-		}
 	}
 	return nil
 }
@@ -148,8 +108,8 @@ func (c *collector) listeners6() error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("not all listeners behind published ports were read within %s", listenerTime)
 		}
-		_, err := in.enter(func(ns netns.NsHandle, _ *nlx.Conn) (bool, error) {
-			return true, nsx.Do(ns, func() error {
+		err := in.enter(func(ns netns.NsHandle) error {
+			return nsx.Do(ns, func() error {
 				found, err := ipv4Only(ports, in.IPv6Address)
 				c.f.IPv6.IPv4Only = append(c.f.IPv6.IPv4Only, found...)
 				return err

@@ -24,6 +24,7 @@ func dualStack() Facts {
 		Prefix: prefix, Peers: []IPv6Peer{peer}, Filters: f.Filters, FiltersRead: true,
 		Forwarding: map[string]bool{"eth0": true, "stellar0": true, "wg": true}, Routes: map[netip.Addr]string{own: "stellar0", peer.sample(): "wg"},
 	}
+	f.IPv6.Family, f.IPv6.Rules = unix.AF_INET6, f.Rules
 	f.IPv6.Links, f.IPv6.Addrs = f.Links, []nlx.Addr{{Index: 2, Prefix: netip.MustParsePrefix("2001:db8::1/64")}}
 	f.IPv6.Neighbours = []netlink.Neigh{{LinkIndex: 3, IP: own.AsSlice(), State: unix.NUD_PERMANENT}}
 	f.IPv6.Tables = []nlx.TableRoute{
@@ -87,7 +88,7 @@ func TestJudgeIPv6(t *testing.T) {
 	} {
 		f := dualStack()
 		tt.change(&f)
-		found := Judge(f)
+		found := evaluate(f)
 		if tt.code == "" && len(found) == 0 {
 			continue
 		}

@@ -13,7 +13,6 @@ import (
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/noderules/layout"
-	"stellar.io/stellar/internal/linux/tcfilter"
 	"stellar.io/stellar/routes"
 )
 
@@ -236,15 +235,6 @@ func (j *judgement) others() {
 		if b.Blocks && b.Direction == "fwd" && f.Network.IsValid() && b.Dst.Overlaps(f.Network) && b.Src.Overlaps(f.Network) && !f.exempt(b.XfrmPolicy) {
 			j.errorFix(cause.XfrmDrop, b.Dst.String(), fmt.Sprintf("an IPsec policy blocks forwarding from %s to %s", b.Src, b.Dst),
 				b.Except(f.Network, f.Network))
-		}
-	}
-	for _, e := range f.Endpoints {
-		for _, t := range f.TC[e.HostIfname] {
-			side := t.Side
-			who := e.Owner.Namespace + "/" + e.Owner.ID
-			j.errorFix(cause.TCDrop, who, fmt.Sprintf("another program's tc filter (%s) may drop packets of %s at the %s of %s", t.Kind, who, side, e.HostIfname),
-				cause.FixTCFilter(tcfilter.DeleteCommand(e.HostIfname, side, t.Priority, t.Kind, t.Handle)))
-			break
 		}
 	}
 	if f.FiltersRead && f.Masquerade && !f.masquerades() {

@@ -1,18 +1,14 @@
 package check
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/linux/nlx"
-	"stellar.io/stellar/netsetup"
 )
 
 // repair returns the fix for something that the agent maintains. If the agent is down, starting it restores everything.
@@ -46,57 +42,6 @@ func (j *judgement) links() {
 	if a, at := f.Advertised.Addr(), f.Listen.Addr(); at.IsValid() && !at.IsUnspecified() && at != a && slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {
 		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("this node advertises %s, an address of its own, but listens only at %s", f.Advertised, f.Listen),
 			hint.SetConfig("listen", f.Advertised.String()).String())
-	}
-	if !f.Subnet.IsValid() || f.Links == nil {
-		return
-	}
-	switch b, ok := f.Link(f.Bridge); {
-	case f.Routed:
-		if !slices.ContainsFunc(f.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr() == netsetup.RoutedGateway }) {
-			j.error(cause.GatewayMissing, netsetup.RoutedGateway.String(), fmt.Sprintf("the host lacks the gateway address %s, so it has no routes to its containers", netsetup.RoutedGateway), cause.FixRestart())
-		}
-	case !ok:
-		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("the bridge %s does not exist", f.Bridge), cause.FixRestart())
-	case b.Kind != "bridge":
-		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("%s exists, but is not a bridge", f.Bridge), "choose another name for the bridge: "+hint.SetConfig("bridge", "NAME").String())
-	case !b.Up():
-		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s is down", f.Bridge), f.repair(cause.FixLinkDown(f.Bridge)))
-	case !slices.ContainsFunc(f.Addrs, func(a nlx.Addr) bool { return a.Index == b.Index && a.Prefix.Addr() == f.Gateway }):
-		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s lacks the gateway's address %s", f.Bridge, f.Gateway),
-			cause.FixRestart())
-	}
-}
-
-// endpoints judges what the host has of each container.
-func (j *judgement) endpoints() {
-	f := j.f
-	bridge, _ := f.Link(f.Bridge)
-	for _, e := range f.Endpoints {
-		l, ok := f.Link(e.HostIfname)
-		if !ok {
-			continue // it has ended meanwhile
-		}
-		who := e.Owner.Namespace + "/" + e.Owner.ID
-		switch {
-		case !l.Up():
-			j.error(cause.HostLinkDown, who, fmt.Sprintf("%s, the host interface of %s, is down", l.Name, who), f.repair(cause.FixEndpoint(who)))
-		case f.Routed && l.MasterIndex != 0:
-			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host interface of %s, is a port of %s, so its packets do not reach the host", l.Name, who, f.LinkName(l.MasterIndex)), f.repair(cause.FixEnslaved(l.Name)))
-		case !f.Routed && l.MasterIndex != bridge.Index:
-			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host interface of %s, is not a port of %s", l.Name, who, f.Bridge), f.repair(cause.FixEndpoint(who)))
-		case !l.Running():
-			j.error(cause.ContainerLinkDown, who, fmt.Sprintf("%s has no carrier: the interface %s inside %s is down", l.Name, e.Ifname, who), f.repair(cause.FixEndpoint(who)))
-		}
-		if f.Routed {
-			j.routed(e, who)
-		}
-		mac := cmp.Or(f.MACs[e.Addr], netsetup.MACFor(e.Addr).String())
-		for _, n := range f.FDB {
-			if n.MasterIndex == bridge.Index && n.State&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0 && n.LinkIndex != l.Index && n.HardwareAddr.String() == mac {
-				j.error(cause.FDB, who, fmt.Sprintf("a static entry of %s sends the frames of %s (%s) to %s instead of %s", f.Bridge, who, n.HardwareAddr, f.LinkName(n.LinkIndex), l.Name),
-					cause.FixFDB(mac, l.Name))
-			}
-		}
 	}
 }
 

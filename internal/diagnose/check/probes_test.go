@@ -160,7 +160,7 @@ func TestBridgeEntryOfChosenMAC(t *testing.T) {
 	bridge, _ := f.Link(f.Bridge)
 	uplink, _ := f.Link("eth0")
 	f.MACs = map[netip.Addr]string{f.Endpoints[0].Addr: macX}
-	f.Entries = []netlink.Neigh{{MasterIndex: bridge.Index, LinkIndex: uplink.Index, State: unix.NUD_NOARP, HardwareAddr: mac(macX)}}
+	f.FDB = []netlink.Neigh{{MasterIndex: bridge.Index, LinkIndex: uplink.Index, State: unix.NUD_NOARP, HardwareAddr: mac(macX)}}
 	if found := Judge(f); len(found) != 1 || found[0].Mend != cause.FixFDB(macX, f.Endpoints[0].HostIfname) {
 		t.Errorf("%+v", found)
 	}

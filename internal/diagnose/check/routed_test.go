@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/feature"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/testx/fakehost"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -58,20 +59,20 @@ func TestJudgeRouted(t *testing.T) {
 		{"the gateway's address on the host", func(f *Facts) {
 			f.Addrs = append(f.Addrs, nlx.Addr{Index: 2, Prefix: netip.MustParsePrefix("169.254.1.1/16")})
 		}, "", ""},
-		{"route gone", func(f *Facts) { f.Tables = slices.Delete(f.Tables, of1, of1+1) }, cause.HostRoute, "no route to 172.16.0.2"},
-		{"route elsewhere", func(f *Facts) { f.Tables[of2].Index = 2 }, cause.HostRoute, "does not use vethy"},
+		{"route gone", func(f *Facts) { f.Tables = slices.Delete(f.Tables, of1, of1+1) }, cause.HostRoute, "route to 172.16.0.2"},
+		{"route elsewhere", func(f *Facts) { f.Tables[of2].Index = 2 }, cause.HostRoute, "through vethy"},
 		{"a better route elsewhere", func(f *Facts) {
 			f.Tables[of1].Metric = 100
 			other := f.Tables[of1]
 			other.Index, other.Metric = 5, 0
 			f.Tables = append(f.Tables, other)
-		}, cause.HostRoute, "does not use"},
+		}, cause.HostRoute, "overridden"},
 		{"a worse route elsewhere", func(f *Facts) {
 			other := f.Tables[of1]
 			other.Index, other.Metric = 5, 100
 			f.Tables = append(f.Tables, other)
 		}, "", ""},
-		{"blackhole", func(f *Facts) { f.Tables[of1].Type = unix.RTN_BLACKHOLE }, cause.HostRoute, "does not use"},
+		{"blackhole", func(f *Facts) { f.Tables[of1].Type = unix.RTN_BLACKHOLE }, cause.HostRoute, "overridden"},
 		{"gateway gone, and the routes with it", func(f *Facts) { f.Addrs, f.Tables = f.Addrs[:1], f.Tables[:of1] }, cause.GatewayMissing, "169.254.1.1"},
 		{"host end down", func(f *Facts) {
 			*link(f, "vethx") = nlx.Link{LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "vethx", MTU: 1500}, Kind: "veth"}
@@ -80,7 +81,8 @@ func TestJudgeRouted(t *testing.T) {
 		{"host end on a bridge", func(f *Facts) { link(f, "vethx").MasterIndex = 2 }, cause.HostLinkBridge, "is a port of eth0"},
 		{"container's end down", func(f *Facts) { link(f, "vethx").Flags &^= net.FlagRunning }, cause.ContainerLinkDown, ""},
 		{"a rule leads elsewhere", func(f *Facts) {
-			f.Homeward = map[netip.Addr]nlx.Lookup{netip.MustParseAddr("172.16.0.2"): {Route: nlx.Route{Index: 2}}, netip.MustParseAddr("172.16.0.1"): {Route: nlx.Route{Index: 5}}}
+			fakehost.Of(&f.Snapshot).AddRoute("172.16.0.2/32 dev eth0 table 7")
+			fakehost.Of(&f.Snapshot).AddRule(100, 7)
 		}, cause.RouteRule, "policy rule"},
 		{"neighbour by hand", func(f *Facts) { f.Neighbours[1].HardwareAddr = mac(macB) }, cause.Neighbour, "172.16.0.1"},
 		{"neighbour by hand, the container's not known", func(f *Facts) { f.Neighbours[1].HardwareAddr, f.MACs = mac(macB), nil }, "", ""},
@@ -98,7 +100,7 @@ func TestJudgeRouted(t *testing.T) {
 			tt.change(&f)
 			var codes []string
 			said := ""
-			for _, found := range Judge(f) {
+			for _, found := range evaluate(f) {
 				codes = append(codes, found.Code)
 				said += found.Message + "\n"
 			}
@@ -116,7 +118,7 @@ func TestForeignHostRouteIsReplacedWithoutAgent(t *testing.T) {
 	f.AgentDown = "the socket does not exist"
 	i := slices.IndexFunc(f.Tables, func(r nlx.TableRoute) bool { return r.Dst == netip.MustParsePrefix("172.16.0.2/32") })
 	f.Tables[i].Index = 2
-	found := Judge(f)
+	found := evaluate(f)
 	if len(found) == 0 || found[0].Code != cause.HostRoute || !strings.Contains(found[0].Mend, "ip route replace 172.16.0.2 dev vethx") {
 		t.Errorf("got %+v", found)
 	}

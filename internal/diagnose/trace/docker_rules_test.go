@@ -21,7 +21,7 @@ func TestDockerMasquerade(t *testing.T) {
 		f := healthy("a")
 		f.Lease, f.ConnectedAddress, f.BridgeName = f.Local.Address, addr("172.18.0.2"), "br-shop"
 		f.Local.Address, f.Remote = f.ConnectedAddress, api.TraceEnd{Kind: api.TraceOutside, Address: addr("198.51.100.7")}
-		f.Host.Filters = rules
+		f.Host.Filters, onHost(f).Dev("stellar0").Name = rules, f.BridgeName
 		for _, h := range Side(f).Leave {
 			if h.What == whatSource {
 				return h

@@ -26,6 +26,8 @@ func (f *Facts) hostLinkState() verdict {
 	case f.Routed && master != "":
 		return broken(cause.HostLinkBridge, f.unlessAgentDown(cause.FixEnslaved(l.Name)),
 			"%s is a port of %s, so its packets do not reach the host", name, master)
+	case !f.Routed && f.link(f.BridgeName).Index == 0:
+		return unknown("%s has no bridge", l.Name)
 	case !f.Routed && master != f.BridgeName:
 		return broken(cause.HostLinkBridge, f.repair(), "%s is not a port of %s", name, f.BridgeName)
 	case !l.Running() && f.ContainerLink().Index == 0:

@@ -1,0 +1,172 @@
+package check
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/diagnose/host"
+	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/netsetup"
+)
+
+// Inside is one interface of a running container, as the agent has configured it.
+type Inside struct {
+	Who, Network         string
+	Ifname, HostIfname   string
+	Address, IPv6Address netip.Addr
+	PID                  int
+	NetNS                uint64 // the inode of its network namespace
+	// Out is true if the agent has given the container a default route through this interface.
+	Out bool
+	// SkipDefault is true if the container needs no default route, or should have it on another interface.
+	SkipDefault bool
+	Siblings    []string // its interfaces in Stellar's other networks
+	Targets     []Target // empty without Siblings
+	// DockerResolver is true if 127.0.0.11 should answer.
+	DockerResolver bool
+	// Connected is zero unless the interface belongs to a connected Docker network.
+	Connected ConnectedContainer
+
+	// Collect sets the remaining fields.
+	IPv4, IPv6    *host.Snapshot
+	LacksResolver bool
+}
+
+// Target is an address to which a container in several networks needs a route.
+type Target struct {
+	Addr netip.Addr
+	By   []string // the container's interfaces that lead there
+}
+
+// containerFindings evaluates the hops between each container and the host. The snapshots must still be open.
+func (f *Facts) containerFindings() (found []api.CheckFinding) {
+	insides := map[string]Inside{}
+	for _, in := range f.Insides {
+		insides[in.HostIfname] = in
+	}
+	for _, e := range slices.Concat(f.Endpoints, f.Beside) {
+		if _, exists := f.Link(e.HostIfname); exists { // Otherwise, the container has just started.
+			found = append(found, f.findingsOf(e, insides[e.HostIfname])...)
+		}
+	}
+	return found
+}
+
+// findingsOf returns the findings about one endpoint. It stops at an error, because more may be consequences.
+// Without an agent, in is zero.
+func (f *Facts) findingsOf(e netsetup.Endpoint, in Inside) (found []api.CheckFinding) {
+	add := func(more []api.CheckFinding) (failed bool) {
+		found = append(found, more...)
+		return slices.ContainsFunc(more, func(c api.CheckFinding) bool { return c.Severity == api.SeverityError })
+	}
+	path := f.pathFrom(e, in)
+	if add(trace.ContainerFindings(&path)) {
+		return found
+	}
+	if in.IPv4 != nil && (add(f.connectedFindings(in, path)) || add(routeFindings(in, path))) {
+		return found
+	}
+	if f.usesIPv6(e, in) {
+		path.UseIPv6(f.IPv6.Prefix, netsetup.IPv6Gateway)
+		path.Host, path.Container = &f.IPv6.Snapshot, in.IPv6
+		add(trace.ContainerFindings(&path))
+	}
+	if in.LacksResolver {
+		message := in.Who + " has no DNS server at 127.0.0.11: its nftables table `ip stellar` is missing"
+		fix := cause.Fix{Text: cause.FixEndpoint(in.Who)}
+		found = append(found, newFinding(cause.Warning, cause.ContainerDNS, in.Who, message, fix))
+	}
+	return found
+}
+
+// pathFrom returns the path from an endpoint to an address of its network that lies behind its gateway.
+func (f *Facts) pathFrom(e netsetup.Endpoint, in Inside) trace.Facts {
+	path := trace.Facts{
+		Node: f.Node, AgentDown: f.AgentDown != "", Network: f.Network, Subnet: f.Subnet,
+		Routed: f.Routed || e.Apart, BridgeName: f.Bridge, Gateway: f.Gateway, Secondary: !in.Out,
+		Local:    api.TraceEnd{Kind: api.TraceContainer, Namespace: e.Owner.Namespace, Container: e.Owner.ID, Address: e.Addr},
+		Remote:   api.TraceEnd{Kind: api.TraceContainer, Address: neighbourOf(e.Addr)},
+		Endpoint: trace.Endpoint{Siblings: in.Siblings},
+		Place:    trace.Place{PID: in.PID, Ifname: e.Ifname, HostIfname: e.HostIfname, MAC: f.MACs[e.Addr]},
+		Host:     &f.Snapshot, Container: in.IPv4,
+	}
+	if path.Routed {
+		path.Gateway = netsetup.RoutedGateway
+	}
+	if f.Subnet.Contains(e.Addr) && f.Subnet.Bits() > f.Network.Bits() {
+		path.Remote.Address = addressBeside(f.Subnet)
+	}
+	return path
+}
+
+// routeFindings evaluates a container's routes to other networks, for its replies, and to the outside.
+func routeFindings(in Inside, path trace.Facts) (found []api.CheckFinding) {
+	for _, t := range in.Targets {
+		toTarget := path
+		toTarget.Remote.Address = t.Addr
+		toTarget.Endpoint.Siblings = slices.DeleteFunc(slices.Clone(in.Siblings), func(dev string) bool {
+			return slices.Contains(t.By, dev)
+		})
+		if found = trace.RouteFindings(&toTarget); found != nil {
+			return found
+		}
+	}
+	path.Remote = api.TraceEnd{Kind: api.TraceOutside, Address: outsider[publish.Anyone]}
+	reply := path
+	reply.Bound = true
+	for _, dev := range in.Siblings { // Without the source rule, a reply to that network would leave by dev.
+		if addrs := in.IPv4.AddrsOf(dev); len(addrs) > 0 {
+			reply.Remote.Address = neighbourOf(addrs[0].Addr())
+		}
+	}
+	if len(in.Siblings) > 0 || !in.Out && len(in.IPv4.Defaults()) > 0 {
+		found = trace.RouteFindings(&reply)
+	}
+	if found != nil || in.SkipDefault {
+		return found
+	}
+	return trace.DefaultRouteFindings(&path)
+}
+
+// usesIPv6 reports whether an endpoint has an IPv6 address, according to the agent or to the host's kernel.
+func (f *Facts) usesIPv6(e netsetup.Endpoint, in Inside) bool {
+	if _, exists := f.IPv6.Link(e.HostIfname); !exists {
+		return false
+	}
+	addr := f.IPv6.Prefix.Addr(e.Addr)
+	hasEntry := f.IPv6.Neighbour(e.HostIfname, addr).Exists || f.IPv6.Neighbour(f.Bridge, addr).Exists
+	return addr == in.IPv6Address || hasEntry || f.IPv6.RouteTo(addr).Dst.IsSingleIP()
+}
+
+// neighbourOf returns an adjacent address that is neither the first nor the last of a's subnet.
+func neighbourOf(a netip.Addr) netip.Addr {
+	if a.As4()[3]%2 == 0 {
+		return a.Prev()
+	}
+	return a.Next()
+}
+
+// addressBeside returns the first address of the subnet that differs from subnet only in its last bit.
+func addressBeside(subnet netip.Prefix) netip.Addr {
+	a, last := subnet.Masked().Addr().As4(), subnet.Bits()-1
+	a[last/8] ^= 0x80 >> (last % 8)
+	return netip.AddrFrom4(a).Next()
+}
+
+// gateway reports a fault of the interface through which the containers reach the host.
+func (j *judgement) gateway() {
+	f := &j.f
+	switch addr := netsetup.RoutedGateway; {
+	case !f.Subnet.IsValid():
+	case !f.Routed:
+		j.recordAll(trace.BridgeFindings(&trace.Facts{
+			BridgeName: f.Bridge, Gateway: f.Gateway, AgentDown: f.AgentDown != "", Host: &f.Snapshot,
+		}))
+	case f.LinkWith(addr) == "":
+		message := "the host lacks the gateway address " + addr.String() + ", so it has no routes to its containers"
+		j.error(cause.GatewayMissing, addr.String(), message, cause.FixRestart())
+	}
+}
