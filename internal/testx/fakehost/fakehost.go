@@ -93,6 +93,7 @@ func (n Namespace) DelLink(name string) {
 	n.FlushAddrs(name)
 	index := n.Dev(name).Index
 	n.Links = slices.DeleteFunc(n.Links, func(l nlx.Link) bool { return l.Index == index })
+	n.FDB = slices.DeleteFunc(n.FDB, func(e netlink.Neigh) bool { return e.LinkIndex == index })
 	for i := range n.Links {
 		if n.Links[i].MasterIndex == index {
 			n.Links[i].MasterIndex = 0
