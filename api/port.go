@@ -19,7 +19,7 @@ type PortForward struct {
 	// of project shop on node home". It is empty if the port has no recorded target, and is then closed.
 	PinnedTo string `json:"pinnedTo,omitempty"`
 	// Pin is the target that PinnedTo describes.
-	Pin ipam.PortTarget `json:"pin,omitzero"`
+	Pin ipam.NameOwner `json:"pin,omitzero"`
 	// Masquerade is true if the port may hide its clients' addresses from the target.
 	Masquerade bool `json:"masquerade,omitempty"`
 	// HidesClients is true if the target can only see a private address in place of each client's. Without Masquerade,

@@ -1,5 +1,7 @@
 package api
 
+import "stellar.io/stellar/ipam"
+
 // SettingName begins the keys of names that were set: name/printer. The value has addresses
 // with spaces between them, or one other name; empty: the name goes.
 const SettingName = "name/"
@@ -26,6 +28,12 @@ type Setting struct {
 	// Override is true for a DNS record that overrides the public record of its name. The agent decides that from the
 	// name, so a change ignores the field.
 	Override bool `json:"override,omitempty"`
-	// Warning is set for a DNS record whose target is the name of several unrelated containers. A change ignores the field.
+	// Warning is set for a DNS record whose target has several owners, or whose pinned owner is gone. A change ignores
+	// the field.
 	Warning *CheckFinding `json:"warning,omitempty"`
+	// Owner is the owner to which a DNS record is pinned. It is zero without a pin, and for a void one. A change ignores
+	// the field.
+	Owner ipam.NameOwner `json:"owner,omitzero"`
+	// Pin selects one owner of the target in a change of a DNS record. It has the syntax of PortForwardSpec.Pin.
+	Pin string `json:"pin,omitempty"`
 }

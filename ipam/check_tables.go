@@ -25,7 +25,7 @@ func (t *tables) check() error {
 	}
 	for _, check := range [...]func() error{
 		t.checkNetworks, t.checkNodes, t.checkReservations, t.checkSubnets, t.checkLeases, t.checkRequests, t.checkTokens, t.checkFacts, t.checkSettings, t.checkServices, t.checkClients, t.checkAccess, t.checkGrants, t.checkAllowFrom, t.checkLeaseNames, t.checkRevisions,
-		t.checkPortAllowFrom, t.checkPortPins,
+		t.checkPortAllowFrom, t.checkPins,
 		t.checkPlacements,
 	} {
 		if err := check(); err != nil {

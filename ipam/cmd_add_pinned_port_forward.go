@@ -6,7 +6,7 @@ import "errors"
 // replaces its pin, and may also change its Network. It fails as AddPortForward does, and requires Level 8.
 type AddPinnedPortForward struct {
 	Add AddPortForward
-	Pin PortTarget // Its Namespace requires Level 9.
+	Pin NameOwner // Its Namespace requires Level 9.
 	// Masquerade replaces PortPin.Masquerade. It requires a Pin with a Namespace.
 	Masquerade bool
 }
@@ -34,7 +34,7 @@ func (c AddPinnedPortForward) apply(t *tx) Result {
 		return result
 	}
 	f.PortPin = PortPin{Pin: c.Pin, PinChosen: true, Masquerade: c.Masquerade}
-	t.putPortPin(f)
+	t.putPin(f.pinKey(), f.storedPin())
 	return Result{}
 }
 

@@ -97,7 +97,7 @@ func (c JoinNode) apply(t *tx) Result {
 	}
 	resumed.passTo(t, node.ID)
 	if p.gone.ID != "" {
-		t.passPortPins(p.gone.Name, node.Name)
+		t.passPins(p.gone.Name, node.Name)
 	}
 	if !p.token.Used() {
 		p.token.UsedBy, p.token.KeyHash = node.ID, c.KeyHash

@@ -9,7 +9,7 @@ type PinPortForward struct {
 	Node   NodeID
 	Port   ListenPort
 	Added  Revision // see State.PortRevision
-	Target PortTarget
+	Target NameOwner
 }
 
 // validate returns an error that wraps ErrInvalid.
@@ -28,7 +28,7 @@ func (c PinPortForward) apply(t *tx) Result {
 	overridesOperator := f.PinChosen && !f.Pin.IsSame(c.Target)
 	if forwarded && f.IsLegacy() && !overridesOperator {
 		f.Pin = c.Target
-		t.putSetting(f.pinKey(), f.pinValue())
+		t.putSetting(f.pinKey(), f.storedPin().value())
 	}
 	return Result{}
 }

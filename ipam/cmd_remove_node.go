@@ -45,7 +45,7 @@ func (c RemoveNode) apply(t *tx) Result {
 	if !n.Removed {
 		t.bury(n)
 		t.removePortForwards(n.Name)
-		t.passPortPins(n.Name, n.Name)
+		t.passPins(n.Name, n.Name)
 	}
 	t.removeAbandoned()
 	return Result{}

@@ -41,6 +41,7 @@ func (c SetOverride) apply(t *tx) Result {
 	}
 	t.putSetting(SettingName+c.Name, c.Value)
 	t.putSetting(SettingOverride+c.Name, "true")
+	t.dropOrphanedPin(c.Name)
 	return Result{}
 }
 
@@ -61,13 +62,5 @@ func (t *tables) checkOverrideSetting(key, value string) error {
 	return nil
 }
 
-// override decides whether a record is an override after a restore. The record itself is merged already, because its
-// key sorts first. The newer mark wins, and a deleted record that the restore brings back has the mark from the backup.
-func (m *merger) override(key string) string {
-	name := settingSubject(key)
-	if m.out.Setting(SettingName+name) == "" {
-		return ""
-	}
-	v := versions{inBackup: m.backup.Overrides(name), inLive: m.live.Overrides(name), undo: m.live.Setting(SettingName+name) == ""}
-	return m.pick(object{kindSetting, key}, v).Setting(key)
-}
+// override decides whether a record is an override after a restore.
+func (m *merger) override(key string) string { return m.recordAttribute(key, settingSubject(key)) }

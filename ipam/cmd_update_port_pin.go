@@ -14,7 +14,7 @@ type UpdatePortPin struct {
 	Node     NodeID
 	Port     ListenPort
 	Added    Revision // see State.PortRevision
-	From, To PortTarget
+	From, To NameOwner
 	// Masquerade sets PortPin.Masquerade if the command replaces a legacy pin. Otherwise the port keeps its value.
 	Masquerade bool
 }
@@ -40,7 +40,7 @@ func (c UpdatePortPin) apply(t *tx) Result {
 		f.Masquerade = c.Masquerade
 	}
 	f.Pin = c.To
-	t.putPortPin(f)
+	t.putPin(f.pinKey(), f.storedPin())
 	return Result{}
 }
 

@@ -3,17 +3,17 @@ package ipam
 import "testing"
 
 // blogOn returns the service web of the project blog on the test node with the given number.
-func blogOn(node int) PortTarget {
-	return PortTarget{Node: listenPort(node, 1, 1).Node, Project: "blog", Service: "web", Namespace: DefaultNamespace}
+func blogOn(node int) NameOwner {
+	return NameOwner{Node: listenPort(node, 1, 1).Node, Project: "blog", Service: "web", Namespace: DefaultNamespace}
 }
 
 // updateCmd returns the command with which node 1 updates the pin of its port 25 in s.
-func updateCmd(s *State, to PortTarget) UpdatePortPin {
+func updateCmd(s *State, to NameOwner) UpdatePortPin {
 	port := listenPort(1, 25, 1)
 	return UpdatePortPin{Node: nodeID(1), Port: port, Added: s.PortRevision(port), From: s.portPin(port).Pin, To: to}
 }
 
-func storedPin(t *testing.T, s *State) PortPin {
+func portPinOf(t *testing.T, s *State) PortPin {
 	t.Helper()
 	return restoredFrom(t, s).PortForwards()[0].PortPin
 }
@@ -25,14 +25,14 @@ func TestPinFollowsOnlyItsTarget(t *testing.T) {
 	toReplica := updateCmd(s, blogOn(3))
 	toReplica.Masquerade = true
 	ok(t, s, toReplica)
-	equal(t, "the pin after a move, for which a listener cannot allow masquerading", storedPin(t, s), PortPin{Pin: blogOn(3)})
+	equal(t, "the pin after a move, for which a listener cannot allow masquerading", portPinOf(t, s), PortPin{Pin: blogOn(3)})
 
 	byOtherNode := updateCmd(s, blogOn(2))
 	byOtherNode.Node = nodeID(2)
 	refused(t, s, ErrInvalid, byOtherNode)
 	otherProject, otherService := blogOn(3), blogOn(3)
 	otherProject.Project, otherService.Service = "private", "db"
-	for _, unrelated := range []PortTarget{otherProject, otherService, {Node: "home", Name: "web", Namespace: DefaultNamespace}, homeProxy} {
+	for _, unrelated := range []NameOwner{otherProject, otherService, {Node: "home", Name: "web", Namespace: DefaultNamespace}, homeProxy} {
 		refused(t, s, ErrInvalid, updateCmd(s, unrelated))
 	}
 	unchanged(t, s, pinCmd(s, homeProxy))
@@ -40,12 +40,12 @@ func TestPinFollowsOnlyItsTarget(t *testing.T) {
 	late := updateCmd(s, blogOn(2))
 	ok(t, s, AddPinnedPortForward{Add: forwardCmd(1, 25, 1), Pin: otherProject, Masquerade: true})
 	unchanged(t, s, late)
-	equal(t, "the operator's pin", storedPin(t, s), PortPin{Pin: otherProject, Masquerade: true})
+	equal(t, "the operator's pin", portPinOf(t, s), PortPin{Pin: otherProject, Masquerade: true})
 }
 
 func TestLegacyPinIsReplaced(t *testing.T) {
 	t.Parallel()
-	for name, legacy := range map[string]PortTarget{"no pin": {}, "a pin": homeProxy} {
+	for name, legacy := range map[string]NameOwner{"no pin": {}, "a pin": homeProxy} {
 		s := cluster(t, 2)
 		ok(t, s, forwardCmd(1, 25, 1))
 		if legacy.Node != "" {
@@ -57,18 +57,18 @@ func TestLegacyPinIsReplaced(t *testing.T) {
 		ok(t, s, update)
 		unchanged(t, s, update)
 		want := PortPin{Pin: blogOn(2), Masquerade: true}
-		equal(t, name, storedPin(t, s), want)
+		equal(t, name, portPinOf(t, s), want)
 
 		merged, err := backup.ForRestore(s, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		equal(t, name+", after a restore", storedPin(t, merged), want)
+		equal(t, name+", after a restore", portPinOf(t, merged), want)
 		exact, err := backup.ForExactRestore(s, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		equal(t, name+", after an exact restore", storedPin(t, exact), PortPin{Pin: legacy})
+		equal(t, name+", after an exact restore", portPinOf(t, exact), PortPin{Pin: legacy})
 	}
 }
 
@@ -82,7 +82,7 @@ func TestRemovalVoidsPin(t *testing.T) {
 	backup := restoredFrom(t, s)
 	ok(t, s, RemoveNode{Node: nodeID(2)})
 	void := PortPin{Pin: blogOn(2), PinVoid: true}
-	equal(t, "the pin of a project's service", storedPin(t, s), void)
+	equal(t, "the pin of a project's service", portPinOf(t, s), void)
 	equal(t, "the pin of a labelled service", s.PortForwards()[1].PortPin, PortPin{Pin: labelled})
 	unchanged(t, s, updateCmd(s, blogOn(3)))
 
@@ -90,9 +90,9 @@ func TestRemovalVoidsPin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "the pin after an exact restore, which does not bring the node back", storedPin(t, exact), void)
+	equal(t, "the pin after an exact restore, which does not bring the node back", portPinOf(t, exact), void)
 	ok(t, s, AddPinnedPortForward{Add: forwardCmd(1, 25, 1), Pin: blogOn(3)})
-	equal(t, "the pin after --pin", storedPin(t, s), PortPin{Pin: blogOn(3)})
+	equal(t, "the pin after --pin", portPinOf(t, s), PortPin{Pin: blogOn(3)})
 }
 
 func TestReplacementInheritsPin(t *testing.T) {
@@ -105,6 +105,6 @@ func TestReplacementInheritsPin(t *testing.T) {
 		ok(t, s, join)
 		want := blogOn(2)
 		want.Node = name
-		equal(t, "the pin after a replacement called "+name, storedPin(t, s), PortPin{Pin: want})
+		equal(t, "the pin after a replacement called "+name, portPinOf(t, s), PortPin{Pin: want})
 	}
 }

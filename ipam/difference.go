@@ -107,13 +107,13 @@ func (s *State) describe() map[label]string {
 
 func describeByKey(_ *State, key, value string) (label, string) { return label{"setting", key}, value }
 
-// describeRecord describes a DNS record together with its mark as an override.
+// describeRecord describes a DNS record together with its mark as an override and its pin.
 func describeRecord(s *State, key, value string) (label, string) {
 	name := settingSubject(key)
 	if s.Overrides(name) {
 		value += " (overrides the public name)"
 	}
-	return label{"record", name}, value
+	return label{"record", name}, value + s.pinAt(SettingRecordPin+name).describe()
 }
 
 // describeOfNode returns the description of a setting whose key ends in a node's ID.
@@ -171,10 +171,15 @@ func (f PortForward) describeTarget(list AllowFrom, pin PortPin) string {
 	if list != "" {
 		text += ", allowed from " + string(list)
 	}
-	if pin.Pin != (PortTarget{}) && !pin.PinVoid {
-		text += ", pinned to " + pin.Pin.String()
+	return text + pin.describe()
+}
+
+// describe returns the text that follows the description of a port's or a record's target.
+func (p PortPin) describe() (text string) {
+	if p.Pin != (NameOwner{}) && !p.PinVoid {
+		text = ", pinned to " + p.Pin.String()
 	}
-	if pin.Masquerade {
+	if p.Masquerade {
 		text += ", masqueraded"
 	}
 	return text

@@ -41,16 +41,20 @@ func everyCommand() []Command {
 		JoinRouter{RegisterNode: registerCmd(3), TokenID: tokenID(1), SecretHash: hashOf(1), KeyHash: hashOf(2), Now: tokenNow},
 		DrainNode{nodeID(1), true}, SetVoters{5, nodeID(1), true}, SetEncrypt{EncryptAuto, true},
 		RaiseGeneration{7}, EndReclaim{7}, ClaimHeld{f}, factsCmd(1), Set{SettingEncrypt, EncryptAlways}, SetIPv6{new(true), ulaA},
-		SetOverride{photos, "192.0.2.7"},
+		SetOverride{photos, "192.0.2.7"}, VoidRecordPin{nodeID(1), photos, Revision{1, 2}},
+		PinRecord{
+			photos, "web.default",
+			NameOwner{"b", "shop", "web", "web-1", true, true, true, "jobs"}, NameOwner{"c", "shop", "web", "web-1", true, true, true, "jobs"}, true,
+		},
 		SetService{f, addr, o, Service{"web", 8080, true}},
 		SetLeaseNames{f, addr, o, LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true, "dns:53/udp,sql:5432", true, "db"}},
 		AddClient{f, addr, Client{"laptop", hashOf(9)}}, RemoveClient{nodeID(1), "laptop"},
 		AddPortForward{ListenPort{"a", ProtocolUDP, addr, false, 2222, 3}, "code", "git", 22, AllowPrivate}, RemovePortForward{ListenPort{"a", ProtocolTCP, netip.Addr{}, true, 2222, 3}},
-		AddPinnedPortForward{AddPortForward{ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, "code", "git", 22, AllowPrivate}, PortTarget{"b", "shop", "web", "web-1", true, true, true, "jobs"}, true},
-		PinPortForward{nodeID(1), ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, Revision{1, 2}, PortTarget{"b", "shop", "web", "web-1", true, true, true, ""}},
+		AddPinnedPortForward{AddPortForward{ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, "code", "git", 22, AllowPrivate}, NameOwner{"b", "shop", "web", "web-1", true, true, true, "jobs"}, true},
+		PinPortForward{nodeID(1), ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, Revision{1, 2}, NameOwner{"b", "shop", "web", "web-1", true, true, true, ""}},
 		UpdatePortPin{
 			nodeID(1), ListenPort{"a", ProtocolTCP, addr, false, 80, 1}, Revision{1, 2},
-			PortTarget{"b", "shop", "web", "web-1", true, true, true, "jobs"}, PortTarget{"c", "shop", "web", "web-1", true, true, true, "jobs"}, true,
+			NameOwner{"b", "shop", "web", "web-1", true, true, true, "jobs"}, NameOwner{"c", "shop", "web", "web-1", true, true, true, "jobs"}, true,
 		},
 		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", AllowNone, true, true, "a"}, SetNetwork{"staging", new(bool), "team-b", AllowPrivate, new(true), new("a")},
 		RemoveNetwork{"staging", true}, AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}}, DenyNetwork{Grant{"staging", DefaultNetwork, 0, 0}},
@@ -91,7 +95,7 @@ func TestEnvelopeZeroValues(t *testing.T) {
 		CreateToken{}, RevokeToken{}, JoinNode{}, JoinRouter{}, DrainNode{}, RaiseGeneration{}, EndReclaim{}, ClaimHeld{}, SetFacts{}, Set{}, SetService{}, SetLeaseNames{}, AddClient{}, RemoveClient{},
 		SetVoters{}, SetEncrypt{}, CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{}, ReclaimNetwork{}, ReportRevoked{},
 		GrowNetwork{}, UpProject{}, DownProject{}, SetIPv6{}, SetPlacement{}, AddPortForward{}, RemovePortForward{}, SetOverride{}, PinPortForward{},
-		AddPinnedPortForward{}, UpdatePortPin{},
+		AddPinnedPortForward{}, UpdatePortPin{}, PinRecord{}, VoidRecordPin{},
 	}}
 	data, err := want.Encode()
 	if err != nil {

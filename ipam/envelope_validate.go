@@ -116,6 +116,10 @@ func checkSizes(c Command) error {
 		return errors.Join(checkSize("name", strings.TrimPrefix(c.Key, SettingName), maxHostname), checkSize("value", c.Value, maxNameValue))
 	case SetOverride:
 		return errors.Join(checkSize("name", c.Name, maxHostname), checkSize("value", c.Value, maxNameValue))
+	case PinRecord:
+		return c.checkSizes()
+	case VoidRecordPin:
+		return errors.Join(checkNodeSize(c.Node), checkSize("name", c.Name, maxHostname))
 	case AddClient:
 		return errors.Join(c.checkSizes(), checkSize("client name", c.Name, maxName))
 	case RemoveClient:
@@ -187,6 +191,8 @@ func checkContent(c Command) error {
 		}
 	case SetOverride:
 		return asInvalid(c.validate())
+	case PinRecord:
+		return c.validate()
 	case SetVoters:
 		return c.validate()
 	case SetEncrypt:

@@ -87,6 +87,22 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.SetFacts.unreached_from": UnreachedLevel,
 
 	"stellar.ipam.v1.ReserveAddress.unicode_reason": unicodeReasonLevel,
+
+	"stellar.ipam.v1.Command.pin_record":      RecordPinLevel,
+	"stellar.ipam.v1.Command.void_record_pin": RecordPinLevel,
+}
+
+// MembersHaveLevel reports whether the cluster has a level already, or all members that read the log can read it.
+func (s *State) MembersHaveLevel(level int) bool {
+	if int(s.cluster.Level) >= level {
+		return true
+	}
+	for n := range s.Nodes() {
+		if !n.Removed && n.Role != RoleRouter && n.Version.Level() < level {
+			return false
+		}
+	}
+	return true
 }
 
 // need is the highest level among what an entry holds, and what needs it.

@@ -54,7 +54,7 @@ func (s *State) merge(live *State, life uint32, exact bool) (*State, error) {
 	}
 	for _, step := range [...]func() error{
 		m.tombstones, m.nodes, m.networks, m.access, m.grants, m.subnets, m.leases, m.reservations, m.tokens, m.clients, m.services, m.facts, m.settings, m.portForwards,
-		m.portAllowFrom, m.portPins, m.placements,
+		m.portAllowFrom, m.pins, m.placements,
 	} {
 		if err := step(); err != nil {
 			return nil, err

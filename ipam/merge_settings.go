@@ -41,6 +41,18 @@ func (m *merger) liveSetting(key string) string {
 	return m.live.Setting(key)
 }
 
+// recordAttribute is the rule for a setting that belongs to the DNS record with the given name. The record itself is
+// merged already, because its key sorts first. The newer value wins, and a deleted record that the restore brings back
+// has the value from the backup.
+func (m *merger) recordAttribute(key, name string) string {
+	if m.out.Setting(SettingName+name) == "" {
+		return ""
+	}
+	b, l := m.backup.Setting(key), m.live.Setting(key)
+	v := versions{inBackup: b != "", inLive: l != "", differ: b != l, undo: m.live.Setting(SettingName+name) == ""}
+	return m.pick(object{kindSetting, key}, v).Setting(key)
+}
+
 // encrypt is the rule for SettingEncrypt. A backup from before EncryptLevel does not remove the value that the upgrade
 // has stored.
 func (m *merger) encrypt(key string) string {

@@ -29,7 +29,7 @@ func (s *State) Succeed(former, id NodeID, name string) error {
 	t.bury(gone)
 	if name != gone.Name {
 		t.removePortForwards(gone.Name)
-		t.passPortPins(gone.Name, gone.Name)
+		t.passPins(gone.Name, gone.Name)
 	}
 	if err := next.register(t, Node{}, false); err != nil {
 		return err

@@ -6,18 +6,18 @@ import (
 )
 
 var (
-	homeProxy  = PortTarget{Node: "home", Project: "traefik", Service: "traefik", Connected: true}
-	atticProxy = PortTarget{Node: "attic", Name: "traefik", External: true}
+	homeProxy  = NameOwner{Node: "home", Project: "traefik", Service: "traefik", Connected: true}
+	atticProxy = NameOwner{Node: "attic", Name: "traefik", External: true}
 )
 
 // pinCmd returns the command with which node 1 pins its port 25 in s.
-func pinCmd(s *State, target PortTarget) PinPortForward {
+func pinCmd(s *State, target NameOwner) PinPortForward {
 	port := listenPort(1, 25, 1)
 	return PinPortForward{Node: nodeID(1), Port: port, Added: s.PortRevision(port), Target: target}
 }
 
 // pins returns the pin of each forward, the oldest forward first.
-func pins(s *State) (all []PortTarget) {
+func pins(s *State) (all []NameOwner) {
 	for _, f := range s.PortForwards() {
 		all = append(all, f.Pin)
 	}
@@ -34,14 +34,14 @@ func TestPinPortForward(t *testing.T) {
 	byOtherNode := pinCmd(s, atticProxy)
 	byOtherNode.Node = nodeID(2)
 	refused(t, s, ErrInvalid, byOtherNode)
-	for _, bad := range []PortTarget{{}, {Node: "home"}, {Node: "home", Name: "a b"}, {Node: "home", Service: "web"}} {
+	for _, bad := range []NameOwner{{}, {Node: "home"}, {Node: "home", Name: "a b"}, {Node: "home", Service: "web"}} {
 		refused(t, s, ErrInvalid, pinCmd(s, bad))
 	}
 
 	unchanged(t, s, pin)
 	unchanged(t, s, forwardCmd(1, 25, 1))
 	ok(t, s, restrictCmd(25, deskList))
-	equal(t, "pins, with the pinned port still the oldest", pins(restoredFrom(t, s)), []PortTarget{homeProxy, {}})
+	equal(t, "pins, with the pinned port still the oldest", pins(restoredFrom(t, s)), []NameOwner{homeProxy, {}})
 	if s.checkSetting(pin.Port.pinKey(), "") == nil {
 		t.Error("Set, which older members apply, can remove a pin")
 	}
@@ -50,9 +50,9 @@ func TestPinPortForward(t *testing.T) {
 	unchanged(t, s, pin)
 	ok(t, s, forwardCmd(1, 25, 1))
 	unchanged(t, s, pin)
-	equal(t, "pins after the port was added anew", pins(s), []PortTarget{{}, {}})
+	equal(t, "pins after the port was added anew", pins(s), []NameOwner{{}, {}})
 	ok(t, s, pinCmd(s, atticProxy), RemoveNode{Node: nodeID(1)})
-	equal(t, "pins after the listener's removal", pins(restoredFrom(t, s)), []PortTarget(nil))
+	equal(t, "pins after the listener's removal", pins(restoredFrom(t, s)), []NameOwner(nil))
 }
 
 func TestPinPortForwardLimits(t *testing.T) {
@@ -67,9 +67,9 @@ func TestPinPortForwardLimits(t *testing.T) {
 		t.Errorf("level %d (%v), want %d", level, err, PortPinLevel)
 	}
 	longest := strings.Repeat("x", maxHostname)
-	ok(t, s, pinCmd(s, PortTarget{Node: "home", Project: longest, Service: longest, Name: longest}))
+	ok(t, s, pinCmd(s, NameOwner{Node: "home", Project: longest, Service: longest, Name: longest}))
 	equal(t, "the longest pin after a snapshot", pins(restoredFrom(t, s)), pins(s))
-	if pinCmd(s, PortTarget{Node: "home", Name: longest + "x"}).checkSizes() == nil {
+	if pinCmd(s, NameOwner{Node: "home", Name: longest + "x"}).checkSizes() == nil {
 		t.Error("a name above the limit is accepted")
 	}
 }
@@ -77,13 +77,13 @@ func TestPinPortForwardLimits(t *testing.T) {
 // A restore keeps the newest pin, and brings back no pin that `port rm` has ended.
 func TestPinAfterRestore(t *testing.T) {
 	t.Parallel()
-	var none PortTarget
+	var none NameOwner
 	for _, tt := range []struct {
 		name       string
-		saved      PortTarget
+		saved      NameOwner
 		addedAnew  bool
-		later      PortTarget
-		besideLive PortTarget
+		later      NameOwner
+		besideLive NameOwner
 	}{
 		{name: "unchanged", saved: homeProxy, besideLive: homeProxy},
 		{name: "pinned later", later: homeProxy, besideLive: homeProxy},
@@ -104,15 +104,15 @@ func TestPinAfterRestore(t *testing.T) {
 			if tt.later != none {
 				ok(t, live, pinCmd(live, tt.later))
 			}
-			restored := func(s *State, err error) []PortTarget {
+			restored := func(s *State, err error) []NameOwner {
 				if err != nil {
 					t.Fatal(err)
 				}
 				return pins(restoredFrom(t, s))
 			}
-			equal(t, "beside the live state", restored(backup.ForRestore(live, 1)), []PortTarget{tt.besideLive})
-			equal(t, "exactly", restored(backup.ForExactRestore(live, 1)), []PortTarget{tt.saved})
-			equal(t, "alone", restored(backup.ForRestore(nil, 1)), []PortTarget{tt.saved})
+			equal(t, "beside the live state", restored(backup.ForRestore(live, 1)), []NameOwner{tt.besideLive})
+			equal(t, "exactly", restored(backup.ForExactRestore(live, 1)), []NameOwner{tt.saved})
+			equal(t, "alone", restored(backup.ForRestore(nil, 1)), []NameOwner{tt.saved})
 		})
 	}
 }
@@ -131,7 +131,7 @@ func TestRestoreDropsPinWithPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "pins", pins(restoredFrom(t, merged)), []PortTarget{{}, {}, {}})
+	equal(t, "pins", pins(restoredFrom(t, merged)), []NameOwner{{}, {}, {}})
 }
 
 func TestAddPinnedPortForward(t *testing.T) {
@@ -167,7 +167,7 @@ func TestAddPinnedPortForward(t *testing.T) {
 	otherName := choose
 	otherName.Add.Network, otherName.Add.Target = "forge", "mail"
 	refused(t, s, ErrInvalid, otherName)
-	refused(t, s, ErrInvalid, AddPinnedPortForward{Add: choose.Add, Pin: PortTarget{Node: "home"}})
+	refused(t, s, ErrInvalid, AddPinnedPortForward{Add: choose.Add, Pin: NameOwner{Node: "home"}})
 	refused(t, s, ErrNodeNotFound, AddPinnedPortForward{Add: forwardCmd(9, 25, 1), Pin: homeProxy})
 
 	backup := restoredFrom(t, s)

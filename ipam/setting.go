@@ -46,6 +46,7 @@ func (c Set) apply(t *tx) Result {
 	t.putSetting(c.Key, c.Value)
 	if name, ok := strings.CutPrefix(c.Key, SettingName); ok {
 		t.putSetting(SettingOverride+name, "")
+		t.dropOrphanedPin(name)
 	}
 	return Result{}
 }

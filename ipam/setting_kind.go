@@ -30,6 +30,7 @@ var settingKinds = [...]settingKind{
 		restore: (*merger).comesBack, describe: describeRecord,
 	},
 	{key: SettingOverride, checkStored: (*tables).checkOverrideSetting, restore: (*merger).override},
+	{key: SettingRecordPin, checkStored: (*tables).checkRecordPinSetting, restore: (*merger).recordPin},
 	{
 		key: SettingEncrypt, checkSet: (*tables).checkSetEncrypt, checkStored: (*tables).checkStoredEncrypt,
 		restore: (*merger).encrypt, describe: describeByKey,

@@ -34,7 +34,7 @@ func TestRefusalNamesTheCause(t *testing.T) {
 		{"node name", nameRule, checkExitNode("Büro")},
 		{"node name", nameRule, ListenPort{Node: "Büro"}.validate()},
 		{"target", wordRule, PortForward{ListenPort: listen, Network: DefaultNetwork, Target: "Büro", TargetPort: 80}.validate()},
-		{"project name", wordRule, PortTarget{Node: "alpha", Project: "Büro", Service: "web"}.validate()},
+		{"project name", wordRule, NameOwner{Node: "alpha", Project: "Büro", Service: "web"}.validate()},
 		{"client name", nameRule, AddClient{Client: Client{Name: "Büro"}}.validate()},
 		{"network name", "lower-case letters", Grant{From: "Büro", To: DefaultNetwork}.validate()},
 		{"service name", wordRule, Service{Name: "Büro"}.validate()},

@@ -136,8 +136,8 @@ func listenPortFromPB(m *ipampb.ListenPort) ListenPort {
 	return l
 }
 
-func portTargetToPB(t PortTarget) *ipampb.PortTarget {
-	if t == (PortTarget{}) {
+func portTargetToPB(t NameOwner) *ipampb.PortTarget {
+	if t == (NameOwner{}) {
 		return nil
 	}
 	return portTargetFieldsToPB(&t)

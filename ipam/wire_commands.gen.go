@@ -110,19 +110,19 @@ func init() {
 		ipampbBindLease.Hostname = source.Hostname
 		return &ipampbBindLease, nil
 	}
-	chosenTargetFromPB = func(source *ipampb.AddPinnedPortForward) PortTarget {
-		var ipamPortTarget PortTarget
+	chosenTargetFromPB = func(source *ipampb.AddPinnedPortForward) NameOwner {
+		var ipamNameOwner NameOwner
 		if source != nil {
-			ipamPortTarget.Node = (*source).TargetNode
-			ipamPortTarget.Project = (*source).Project
-			ipamPortTarget.Service = (*source).Service
-			ipamPortTarget.Name = (*source).Name
-			ipamPortTarget.External = (*source).External
-			ipamPortTarget.ByLabel = (*source).ByLabel
-			ipamPortTarget.Connected = (*source).Connected
-			ipamPortTarget.Namespace = (*source).Namespace
+			ipamNameOwner.Node = (*source).TargetNode
+			ipamNameOwner.Project = (*source).Project
+			ipamNameOwner.Service = (*source).Service
+			ipamNameOwner.Name = (*source).Name
+			ipamNameOwner.External = (*source).External
+			ipamNameOwner.ByLabel = (*source).ByLabel
+			ipamNameOwner.Connected = (*source).Connected
+			ipamNameOwner.Namespace = (*source).Namespace
 		}
-		return ipamPortTarget
+		return ipamNameOwner
 	}
 	claimHeldFromPB = func(source *ipampb.ClaimHeld) ClaimHeld {
 		var ipamClaimHeld ClaimHeld
@@ -529,18 +529,38 @@ func init() {
 		ipampbPinPortForward.Connected = source.Target.Connected
 		return &ipampbPinPortForward, nil
 	}
-	pinnedTargetFromPB = func(source *ipampb.PinPortForward) PortTarget {
-		var ipamPortTarget PortTarget
+	pinRecordFromPB = func(source *ipampb.PinRecord) PinRecord {
+		var ipamPinRecord PinRecord
 		if source != nil {
-			ipamPortTarget.Node = (*source).TargetNode
-			ipamPortTarget.Project = (*source).Project
-			ipamPortTarget.Service = (*source).Service
-			ipamPortTarget.Name = (*source).Name
-			ipamPortTarget.External = (*source).External
-			ipamPortTarget.ByLabel = (*source).ByLabel
-			ipamPortTarget.Connected = (*source).Connected
+			ipamPinRecord.Name = (*source).Name
+			ipamPinRecord.Target = (*source).Target
+			ipamPinRecord.From = pIpampbPortTargetToIpamNameOwner((*source).From)
+			ipamPinRecord.To = pIpampbPortTargetToIpamNameOwner((*source).To)
+			ipamPinRecord.Chosen = (*source).Chosen
 		}
-		return ipamPortTarget
+		return ipamPinRecord
+	}
+	pinRecordToPB = func(source PinRecord) (*ipampb.PinRecord, error) {
+		var ipampbPinRecord ipampb.PinRecord
+		ipampbPinRecord.Name = source.Name
+		ipampbPinRecord.Target = source.Target
+		ipampbPinRecord.From = portTargetToPB(source.From)
+		ipampbPinRecord.To = portTargetToPB(source.To)
+		ipampbPinRecord.Chosen = source.Chosen
+		return &ipampbPinRecord, nil
+	}
+	pinnedTargetFromPB = func(source *ipampb.PinPortForward) NameOwner {
+		var ipamNameOwner NameOwner
+		if source != nil {
+			ipamNameOwner.Node = (*source).TargetNode
+			ipamNameOwner.Project = (*source).Project
+			ipamNameOwner.Service = (*source).Service
+			ipamNameOwner.Name = (*source).Name
+			ipamNameOwner.External = (*source).External
+			ipamNameOwner.ByLabel = (*source).ByLabel
+			ipamNameOwner.Connected = (*source).Connected
+		}
+		return ipamNameOwner
 	}
 	placementFromPB = func(source *ipampb.SetPlacement) Placement {
 		var ipamPlacement Placement
@@ -555,7 +575,7 @@ func init() {
 		}
 		return ipamPlacement
 	}
-	portTargetFieldsToPB = func(source *PortTarget) *ipampb.PortTarget {
+	portTargetFieldsToPB = func(source *NameOwner) *ipampb.PortTarget {
 		var pIpampbPortTarget *ipampb.PortTarget
 		if source != nil {
 			var ipampbPortTarget ipampb.PortTarget
@@ -1155,8 +1175,8 @@ func init() {
 			ipamUpdatePortPin.Node = NodeID((*source).Node)
 			ipamUpdatePortPin.Port = listenPortFromPB((*source).Listen)
 			ipamUpdatePortPin.Added = pIpampbRevisionToIpamRevision((*source).Added)
-			ipamUpdatePortPin.From = pIpampbPortTargetToIpamPortTarget((*source).From)
-			ipamUpdatePortPin.To = pIpampbPortTargetToIpamPortTarget((*source).To)
+			ipamUpdatePortPin.From = pIpampbPortTargetToIpamNameOwner((*source).From)
+			ipamUpdatePortPin.To = pIpampbPortTargetToIpamNameOwner((*source).To)
 			ipamUpdatePortPin.Masquerade = (*source).Masquerade
 		}
 		return ipamUpdatePortPin
@@ -1170,6 +1190,22 @@ func init() {
 		ipampbUpdatePortPin.To = portTargetToPB(source.To)
 		ipampbUpdatePortPin.Masquerade = source.Masquerade
 		return &ipampbUpdatePortPin, nil
+	}
+	voidRecordPinFromPB = func(source *ipampb.VoidRecordPin) VoidRecordPin {
+		var ipamVoidRecordPin VoidRecordPin
+		if source != nil {
+			ipamVoidRecordPin.Node = NodeID((*source).Node)
+			ipamVoidRecordPin.Name = (*source).Name
+			ipamVoidRecordPin.Pinned = pIpampbRevisionToIpamRevision((*source).Pinned)
+		}
+		return ipamVoidRecordPin
+	}
+	voidRecordPinToPB = func(source VoidRecordPin) (*ipampb.VoidRecordPin, error) {
+		var ipampbVoidRecordPin ipampb.VoidRecordPin
+		ipampbVoidRecordPin.Node = ipamNodeIDToString(source.Node)
+		ipampbVoidRecordPin.Name = source.Name
+		ipampbVoidRecordPin.Pinned = ipamRevisionToPIpampbRevision(source.Pinned)
+		return &ipampbVoidRecordPin, nil
 	}
 }
 func ipamEpochToPIpampbEpoch(source Epoch) *ipampb.Epoch {
@@ -1219,19 +1255,19 @@ func pIpampbOwnerToIpamOwner(source *ipampb.Owner) Owner {
 	}
 	return ipamOwner
 }
-func pIpampbPortTargetToIpamPortTarget(source *ipampb.PortTarget) PortTarget {
-	var ipamPortTarget PortTarget
+func pIpampbPortTargetToIpamNameOwner(source *ipampb.PortTarget) NameOwner {
+	var ipamNameOwner NameOwner
 	if source != nil {
-		ipamPortTarget.Node = (*source).Node
-		ipamPortTarget.Project = (*source).Project
-		ipamPortTarget.Service = (*source).Service
-		ipamPortTarget.Name = (*source).Name
-		ipamPortTarget.External = (*source).External
-		ipamPortTarget.ByLabel = (*source).ByLabel
-		ipamPortTarget.Connected = (*source).Connected
-		ipamPortTarget.Namespace = (*source).Namespace
+		ipamNameOwner.Node = (*source).Node
+		ipamNameOwner.Project = (*source).Project
+		ipamNameOwner.Service = (*source).Service
+		ipamNameOwner.Name = (*source).Name
+		ipamNameOwner.External = (*source).External
+		ipamNameOwner.ByLabel = (*source).ByLabel
+		ipamNameOwner.Connected = (*source).Connected
+		ipamNameOwner.Namespace = (*source).Namespace
 	}
-	return ipamPortTarget
+	return ipamNameOwner
 }
 func pIpampbProjectNetworkToIpamProjectNetwork(source *ipampb.ProjectNetwork) ProjectNetwork {
 	var ipamProjectNetwork ProjectNetwork

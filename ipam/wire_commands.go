@@ -161,6 +161,10 @@ var (
 	updatePortPinToPB func(UpdatePortPin) (*ipampb.UpdatePortPin, error)
 	//goverter:map Listen Port
 	updatePortPinFromPB func(*ipampb.UpdatePortPin) UpdatePortPin
+	pinRecordToPB       func(PinRecord) (*ipampb.PinRecord, error)
+	pinRecordFromPB     func(*ipampb.PinRecord) PinRecord
+	voidRecordPinToPB   func(VoidRecordPin) (*ipampb.VoidRecordPin, error)
+	voidRecordPinFromPB func(*ipampb.VoidRecordPin) VoidRecordPin
 
 	// The following conversions are for parts of commands.
 
@@ -187,10 +191,10 @@ var (
 	exitFromPB func(*ipampb.ReportRevoked) Exit
 	//goverter:map TargetNode Node
 	//goverter:ignore Namespace
-	pinnedTargetFromPB func(*ipampb.PinPortForward) PortTarget
+	pinnedTargetFromPB func(*ipampb.PinPortForward) NameOwner
 	//goverter:map TargetNode Node
-	chosenTargetFromPB   func(*ipampb.AddPinnedPortForward) PortTarget
-	portTargetFieldsToPB func(*PortTarget) *ipampb.PortTarget
+	chosenTargetFromPB   func(*ipampb.AddPinnedPortForward) NameOwner
+	portTargetFieldsToPB func(*NameOwner) *ipampb.PortTarget
 )
 
 var allCommands = listCommands()
@@ -246,6 +250,8 @@ func listCommands() commandCodecs {
 	c.add(&setVotersToPB, &setVotersFromPB)
 	c.add(&setEncryptToPB, &setEncryptFromPB)
 	c.add(&updatePortPinToPB, &updatePortPinFromPB)
+	c.add(&pinRecordToPB, &pinRecordFromPB)
+	c.add(&voidRecordPinToPB, &voidRecordPinFromPB)
 	return c
 }
 

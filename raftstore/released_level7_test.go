@@ -17,12 +17,12 @@ func testReleasedLevel7(t *testing.T) {
 	if got := r.Stats().SnapshotIndex; got != 22 {
 		t.Errorf("snapshot index %d, want 22", got)
 	}
-	want := map[uint16]ipam.PortTarget{
+	want := map[uint16]ipam.NameOwner{
 		8000: {Node: "b", Project: "blue", Service: "site"},     // in the snapshot
 		8001: {Node: "b", Project: "storage", Service: "files"}, // in the log after the snapshot
 		8002: {},
 	}
-	got := map[uint16]ipam.PortTarget{}
+	got := map[uint16]ipam.NameOwner{}
 	r.View(func(st *ipam.State) {
 		for _, f := range st.PortForwards() {
 			got[f.Port] = f.Pin

@@ -14,7 +14,7 @@ func TestReleasedLevel8(t *testing.T) { simulate(t, testReleasedLevel8) }
 
 func testReleasedLevel8(t *testing.T) {
 	type pin struct {
-		Target ipam.PortTarget
+		Target ipam.NameOwner
 		Chosen bool
 	}
 	type content struct {
@@ -24,9 +24,9 @@ func testReleasedLevel8(t *testing.T) {
 	}
 	want := content{
 		Pins: map[uint16]pin{
-			8000: {ipam.PortTarget{Node: "b", Project: "green", Service: "site"}, true},
-			8001: {ipam.PortTarget{Node: "b", Project: "storage", Service: "files"}, false},
-			8007: {ipam.PortTarget{Node: "b", Project: "blue", Service: "site"}, true}, // in the log after the snapshot
+			8000: {ipam.NameOwner{Node: "b", Project: "green", Service: "site"}, true},
+			8001: {ipam.NameOwner{Node: "b", Project: "storage", Service: "files"}, false},
+			8007: {ipam.NameOwner{Node: "b", Project: "blue", Service: "site"}, true}, // in the log after the snapshot
 			5001: {}, 8002: {}, 8003: {}, 8004: {}, 8005: {}, 8006: {},
 		},
 		Voters:  5,

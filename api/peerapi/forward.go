@@ -119,6 +119,8 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 		return Own, cmd.Node
 	case ipam.UpdatePortPin:
 		return Own, cmd.Node
+	case ipam.VoidRecordPin:
+		return Own, cmd.Node
 	case ipam.DownProject:
 		return Own, cmd.Node
 	case ipam.UpProject:
@@ -167,7 +169,7 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 	// Servers'.
 	case ipam.JoinNode, ipam.JoinRouter, ipam.ReleaseSubnet, ipam.CreateToken, ipam.RevokeToken, ipam.EndReclaim, ipam.SetVoters,
 		ipam.CreateNetwork, ipam.SetNetwork, ipam.RemoveNetwork, ipam.AllowNetwork, ipam.DenyNetwork, ipam.SetIPv6, ipam.SetEncrypt,
-		ipam.AddPortForward, ipam.AddPinnedPortForward, ipam.RemovePortForward, ipam.SetOverride:
+		ipam.AddPortForward, ipam.AddPinnedPortForward, ipam.RemovePortForward, ipam.SetOverride, ipam.PinRecord:
 		return admin, ""
 	}
 	// InitCluster, Tick and RaiseGeneration are the leader's own.

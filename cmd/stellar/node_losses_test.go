@@ -56,7 +56,7 @@ func TestLossesNamePinnedPorts(t *testing.T) {
 	t.Parallel()
 	port := func(node, pinnedTo string) api.PortForward {
 		listen := api.PublishedPort{Protocol: "tcp", HostPort: 80, ContainerPort: 80, Count: 1}
-		return api.PortForward{Node: node, Network: "proxy", Target: "web", PublishedPort: listen, Pin: ipam.PortTarget{Node: pinnedTo, Name: "web"}}
+		return api.PortForward{Node: node, Network: "proxy", Target: "web", PublishedPort: listen, Pin: ipam.NameOwner{Node: pinnedTo, Name: "web"}}
 	}
 	got := departure{node: api.Node{Name: "old"}}.losses(nodeInventory{ports: []api.PortForward{port("server", "old"), port("spare", "attic")}})
 	want := []string{"the target of port 80/tcp of node server, container web on node old, so that the port closes; " +

@@ -390,6 +390,8 @@ type Command struct {
 	//	*Command_SetVoters
 	//	*Command_SetEncrypt
 	//	*Command_UpdatePortPin
+	//	*Command_PinRecord
+	//	*Command_VoidRecordPin
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -855,6 +857,24 @@ func (x *Command) GetUpdatePortPin() *UpdatePortPin {
 	return nil
 }
 
+func (x *Command) GetPinRecord() *PinRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PinRecord); ok {
+			return x.PinRecord
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetVoidRecordPin() *VoidRecordPin {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_VoidRecordPin); ok {
+			return x.VoidRecordPin
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1047,6 +1067,14 @@ type Command_UpdatePortPin struct {
 	UpdatePortPin *UpdatePortPin `protobuf:"bytes,51,opt,name=update_port_pin,json=updatePortPin,proto3,oneof"`
 }
 
+type Command_PinRecord struct {
+	PinRecord *PinRecord `protobuf:"bytes,56,opt,name=pin_record,json=pinRecord,proto3,oneof"`
+}
+
+type Command_VoidRecordPin struct {
+	VoidRecordPin *VoidRecordPin `protobuf:"bytes,57,opt,name=void_record_pin,json=voidRecordPin,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Kind() {}
 
 func (*Command_RegisterNode) isCommand_Kind() {}
@@ -1140,6 +1168,10 @@ func (*Command_SetVoters) isCommand_Kind() {}
 func (*Command_SetEncrypt) isCommand_Kind() {}
 
 func (*Command_UpdatePortPin) isCommand_Kind() {}
+
+func (*Command_PinRecord) isCommand_Kind() {}
+
+func (*Command_VoidRecordPin) isCommand_Kind() {}
 
 // Prefix is an address block; addr has 4 bytes (IPv4) or 16 (IPv6).
 type Prefix struct {
@@ -2759,6 +2791,144 @@ func (x *SetOverride) GetValue() string {
 	return ""
 }
 
+// PinRecord pins a DNS record to the owner of its target.
+type PinRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Target        string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"` // the record's value
+	From          *PortTarget            `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	To            *PortTarget            `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	Chosen        bool                   `protobuf:"varint,5,opt,name=chosen,proto3" json:"chosen,omitempty"` // by an operator; from is then ignored
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PinRecord) Reset() {
+	*x = PinRecord{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PinRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PinRecord) ProtoMessage() {}
+
+func (x *PinRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PinRecord.ProtoReflect.Descriptor instead.
+func (*PinRecord) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *PinRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PinRecord) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *PinRecord) GetFrom() *PortTarget {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *PinRecord) GetTo() *PortTarget {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *PinRecord) GetChosen() bool {
+	if x != nil {
+		return x.Chosen
+	}
+	return false
+}
+
+// VoidRecordPin voids the pin of a record whose external service was removed.
+type VoidRecordPin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // of the external service
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // of the record
+	Pinned        *Revision              `protobuf:"bytes,3,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VoidRecordPin) Reset() {
+	*x = VoidRecordPin{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VoidRecordPin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VoidRecordPin) ProtoMessage() {}
+
+func (x *VoidRecordPin) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VoidRecordPin.ProtoReflect.Descriptor instead.
+func (*VoidRecordPin) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *VoidRecordPin) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *VoidRecordPin) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VoidRecordPin) GetPinned() *Revision {
+	if x != nil {
+		return x.Pinned
+	}
+	return nil
+}
+
 type SetVoters struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Target        int64                  `protobuf:"varint,1,opt,name=target,proto3" json:"target,omitempty"` // 0: unchanged
@@ -2770,7 +2940,7 @@ type SetVoters struct {
 
 func (x *SetVoters) Reset() {
 	*x = SetVoters{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2782,7 +2952,7 @@ func (x *SetVoters) String() string {
 func (*SetVoters) ProtoMessage() {}
 
 func (x *SetVoters) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2795,7 +2965,7 @@ func (x *SetVoters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVoters.ProtoReflect.Descriptor instead.
 func (*SetVoters) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{27}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetVoters) GetTarget() int64 {
@@ -2829,7 +2999,7 @@ type SetEncrypt struct {
 
 func (x *SetEncrypt) Reset() {
 	*x = SetEncrypt{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +3011,7 @@ func (x *SetEncrypt) String() string {
 func (*SetEncrypt) ProtoMessage() {}
 
 func (x *SetEncrypt) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +3024,7 @@ func (x *SetEncrypt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetEncrypt.ProtoReflect.Descriptor instead.
 func (*SetEncrypt) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetEncrypt) GetValue() string {
@@ -2881,7 +3051,7 @@ type SetIPv6 struct {
 
 func (x *SetIPv6) Reset() {
 	*x = SetIPv6{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +3063,7 @@ func (x *SetIPv6) String() string {
 func (*SetIPv6) ProtoMessage() {}
 
 func (x *SetIPv6) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,7 +3076,7 @@ func (x *SetIPv6) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetIPv6.ProtoReflect.Descriptor instead.
 func (*SetIPv6) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetIPv6) GetOn() bool {
@@ -2937,7 +3107,7 @@ type SetService struct {
 
 func (x *SetService) Reset() {
 	*x = SetService{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3119,7 @@ func (x *SetService) String() string {
 func (*SetService) ProtoMessage() {}
 
 func (x *SetService) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3132,7 @@ func (x *SetService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetService.ProtoReflect.Descriptor instead.
 func (*SetService) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetService) GetFence() *Fence {
@@ -3027,7 +3197,7 @@ type SetLeaseNames struct {
 
 func (x *SetLeaseNames) Reset() {
 	*x = SetLeaseNames{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3209,7 @@ func (x *SetLeaseNames) String() string {
 func (*SetLeaseNames) ProtoMessage() {}
 
 func (x *SetLeaseNames) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3222,7 @@ func (x *SetLeaseNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLeaseNames.ProtoReflect.Descriptor instead.
 func (*SetLeaseNames) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetLeaseNames) GetFence() *Fence {
@@ -3151,7 +3321,7 @@ type AddClient struct {
 
 func (x *AddClient) Reset() {
 	*x = AddClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3163,7 +3333,7 @@ func (x *AddClient) String() string {
 func (*AddClient) ProtoMessage() {}
 
 func (x *AddClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3176,7 +3346,7 @@ func (x *AddClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddClient.ProtoReflect.Descriptor instead.
 func (*AddClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AddClient) GetFence() *Fence {
@@ -3217,7 +3387,7 @@ type RemoveClient struct {
 
 func (x *RemoveClient) Reset() {
 	*x = RemoveClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3399,7 @@ func (x *RemoveClient) String() string {
 func (*RemoveClient) ProtoMessage() {}
 
 func (x *RemoveClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3412,7 @@ func (x *RemoveClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClient.ProtoReflect.Descriptor instead.
 func (*RemoveClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RemoveClient) GetNode() string {
@@ -3276,7 +3446,7 @@ type CreateNetwork struct {
 
 func (x *CreateNetwork) Reset() {
 	*x = CreateNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3458,7 @@ func (x *CreateNetwork) String() string {
 func (*CreateNetwork) ProtoMessage() {}
 
 func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3471,7 @@ func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetwork.ProtoReflect.Descriptor instead.
 func (*CreateNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CreateNetwork) GetName() string {
@@ -3381,7 +3551,7 @@ type SetNetwork struct {
 
 func (x *SetNetwork) Reset() {
 	*x = SetNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3393,7 +3563,7 @@ func (x *SetNetwork) String() string {
 func (*SetNetwork) ProtoMessage() {}
 
 func (x *SetNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3406,7 +3576,7 @@ func (x *SetNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNetwork.ProtoReflect.Descriptor instead.
 func (*SetNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetNetwork) GetName() string {
@@ -3461,7 +3631,7 @@ type RemoveNetwork struct {
 
 func (x *RemoveNetwork) Reset() {
 	*x = RemoveNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3473,7 +3643,7 @@ func (x *RemoveNetwork) String() string {
 func (*RemoveNetwork) ProtoMessage() {}
 
 func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3486,7 +3656,7 @@ func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetwork.ProtoReflect.Descriptor instead.
 func (*RemoveNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveNetwork) GetName() string {
@@ -3514,7 +3684,7 @@ type GrowNetwork struct {
 
 func (x *GrowNetwork) Reset() {
 	*x = GrowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3696,7 @@ func (x *GrowNetwork) String() string {
 func (*GrowNetwork) ProtoMessage() {}
 
 func (x *GrowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3709,7 @@ func (x *GrowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowNetwork.ProtoReflect.Descriptor instead.
 func (*GrowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GrowNetwork) GetNode() string {
@@ -3577,7 +3747,7 @@ type ProjectNetwork struct {
 
 func (x *ProjectNetwork) Reset() {
 	*x = ProjectNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3759,7 @@ func (x *ProjectNetwork) String() string {
 func (*ProjectNetwork) ProtoMessage() {}
 
 func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3772,7 @@ func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
 func (*ProjectNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ProjectNetwork) GetName() string {
@@ -3663,7 +3833,7 @@ type UpProject struct {
 
 func (x *UpProject) Reset() {
 	*x = UpProject{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +3845,7 @@ func (x *UpProject) String() string {
 func (*UpProject) ProtoMessage() {}
 
 func (x *UpProject) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +3858,7 @@ func (x *UpProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpProject.ProtoReflect.Descriptor instead.
 func (*UpProject) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UpProject) GetNode() string {
@@ -3758,7 +3928,7 @@ type DownProject struct {
 
 func (x *DownProject) Reset() {
 	*x = DownProject{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3770,7 +3940,7 @@ func (x *DownProject) String() string {
 func (*DownProject) ProtoMessage() {}
 
 func (x *DownProject) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3783,7 +3953,7 @@ func (x *DownProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownProject.ProtoReflect.Descriptor instead.
 func (*DownProject) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DownProject) GetNode() string {
@@ -3823,7 +3993,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3835,7 +4005,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3848,7 +4018,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetPlacement) GetNode() string {
@@ -3915,7 +4085,7 @@ type ListenPort struct {
 
 func (x *ListenPort) Reset() {
 	*x = ListenPort{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3927,7 +4097,7 @@ func (x *ListenPort) String() string {
 func (*ListenPort) ProtoMessage() {}
 
 func (x *ListenPort) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3940,7 +4110,7 @@ func (x *ListenPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenPort.ProtoReflect.Descriptor instead.
 func (*ListenPort) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListenPort) GetNode() string {
@@ -3999,7 +4169,7 @@ type AddPortForward struct {
 
 func (x *AddPortForward) Reset() {
 	*x = AddPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4011,7 +4181,7 @@ func (x *AddPortForward) String() string {
 func (*AddPortForward) ProtoMessage() {}
 
 func (x *AddPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4024,7 +4194,7 @@ func (x *AddPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPortForward.ProtoReflect.Descriptor instead.
 func (*AddPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AddPortForward) GetListen() *ListenPort {
@@ -4080,7 +4250,7 @@ type PinPortForward struct {
 
 func (x *PinPortForward) Reset() {
 	*x = PinPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4092,7 +4262,7 @@ func (x *PinPortForward) String() string {
 func (*PinPortForward) ProtoMessage() {}
 
 func (x *PinPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4105,7 +4275,7 @@ func (x *PinPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinPortForward.ProtoReflect.Descriptor instead.
 func (*PinPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PinPortForward) GetNode() string {
@@ -4197,7 +4367,7 @@ type AddPinnedPortForward struct {
 
 func (x *AddPinnedPortForward) Reset() {
 	*x = AddPinnedPortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4379,7 @@ func (x *AddPinnedPortForward) String() string {
 func (*AddPinnedPortForward) ProtoMessage() {}
 
 func (x *AddPinnedPortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4392,7 @@ func (x *AddPinnedPortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPinnedPortForward.ProtoReflect.Descriptor instead.
 func (*AddPinnedPortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AddPinnedPortForward) GetAdd() *AddPortForward {
@@ -4310,7 +4480,7 @@ type UpdatePortPin struct {
 
 func (x *UpdatePortPin) Reset() {
 	*x = UpdatePortPin{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4322,7 +4492,7 @@ func (x *UpdatePortPin) String() string {
 func (*UpdatePortPin) ProtoMessage() {}
 
 func (x *UpdatePortPin) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4335,7 +4505,7 @@ func (x *UpdatePortPin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatePortPin.ProtoReflect.Descriptor instead.
 func (*UpdatePortPin) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *UpdatePortPin) GetNode() string {
@@ -4396,7 +4566,7 @@ type PortTarget struct {
 
 func (x *PortTarget) Reset() {
 	*x = PortTarget{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4408,7 +4578,7 @@ func (x *PortTarget) String() string {
 func (*PortTarget) ProtoMessage() {}
 
 func (x *PortTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4421,7 +4591,7 @@ func (x *PortTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortTarget.ProtoReflect.Descriptor instead.
 func (*PortTarget) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PortTarget) GetNode() string {
@@ -4489,7 +4659,7 @@ type RemovePortForward struct {
 
 func (x *RemovePortForward) Reset() {
 	*x = RemovePortForward{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4501,7 +4671,7 @@ func (x *RemovePortForward) String() string {
 func (*RemovePortForward) ProtoMessage() {}
 
 func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4514,7 +4684,7 @@ func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePortForward.ProtoReflect.Descriptor instead.
 func (*RemovePortForward) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RemovePortForward) GetListen() *ListenPort {
@@ -4537,7 +4707,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4549,7 +4719,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4562,7 +4732,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Grant) GetFrom() string {
@@ -4602,7 +4772,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4784,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4797,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -4646,7 +4816,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4658,7 +4828,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4671,7 +4841,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -4691,7 +4861,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4703,7 +4873,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[52]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4716,7 +4886,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{52}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -4742,7 +4912,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4754,7 +4924,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[53]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4767,7 +4937,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{53}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -4786,7 +4956,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4798,7 +4968,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[54]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4811,7 +4981,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{54}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -4830,7 +5000,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4842,7 +5012,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[55]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4855,7 +5025,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{55}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -4876,7 +5046,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4888,7 +5058,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[56]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4901,7 +5071,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{56}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Revision) GetGeneration() uint64 {
@@ -4940,7 +5110,7 @@ type ReclaimNetwork struct {
 
 func (x *ReclaimNetwork) Reset() {
 	*x = ReclaimNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4952,7 +5122,7 @@ func (x *ReclaimNetwork) String() string {
 func (*ReclaimNetwork) ProtoMessage() {}
 
 func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[57]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4965,7 +5135,7 @@ func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
 func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{57}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReclaimNetwork) GetNode() string {
@@ -5085,7 +5255,7 @@ type ReportRevoked struct {
 
 func (x *ReportRevoked) Reset() {
 	*x = ReportRevoked{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[58]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5097,7 +5267,7 @@ func (x *ReportRevoked) String() string {
 func (*ReportRevoked) ProtoMessage() {}
 
 func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[58]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5110,7 +5280,7 @@ func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
 func (*ReportRevoked) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{58}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReportRevoked) GetNode() string {
@@ -5193,7 +5363,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xf2\x18\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xf9\x19\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -5257,7 +5427,10 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"set_voters\x18. \x01(\v2\x1a.stellar.ipam.v1.SetVotersH\x00R\tsetVoters\x12>\n" +
 	"\vset_encrypt\x187 \x01(\v2\x1b.stellar.ipam.v1.SetEncryptH\x00R\n" +
 	"setEncrypt\x12H\n" +
-	"\x0fupdate_port_pin\x183 \x01(\v2\x1e.stellar.ipam.v1.UpdatePortPinH\x00R\rupdatePortPinB\x06\n" +
+	"\x0fupdate_port_pin\x183 \x01(\v2\x1e.stellar.ipam.v1.UpdatePortPinH\x00R\rupdatePortPin\x12;\n" +
+	"\n" +
+	"pin_record\x188 \x01(\v2\x1a.stellar.ipam.v1.PinRecordH\x00R\tpinRecord\x12H\n" +
+	"\x0fvoid_record_pin\x189 \x01(\v2\x1e.stellar.ipam.v1.VoidRecordPinH\x00R\rvoidRecordPinB\x06\n" +
 	"\x04kind\"0\n" +
 	"\x06Prefix\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\fR\x04addr\x12\x12\n" +
@@ -5389,7 +5562,17 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"7\n" +
 	"\vSetOverride\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"Q\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xad\x01\n" +
+	"\tPinRecord\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\x12/\n" +
+	"\x04from\x18\x03 \x01(\v2\x1b.stellar.ipam.v1.PortTargetR\x04from\x12+\n" +
+	"\x02to\x18\x04 \x01(\v2\x1b.stellar.ipam.v1.PortTargetR\x02to\x12\x16\n" +
+	"\x06chosen\x18\x05 \x01(\bR\x06chosen\"j\n" +
+	"\rVoidRecordPin\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
+	"\x06pinned\x18\x03 \x01(\v2\x19.stellar.ipam.v1.RevisionR\x06pinned\"Q\n" +
 	"\tSetVoters\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\x03R\x06target\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -5657,7 +5840,7 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(Mode)(0),                    // 0: stellar.ipam.v1.Mode
 	(Role)(0),                    // 1: stellar.ipam.v1.Role
@@ -5690,38 +5873,40 @@ var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(*SetFacts)(nil),             // 28: stellar.ipam.v1.SetFacts
 	(*Set)(nil),                  // 29: stellar.ipam.v1.Set
 	(*SetOverride)(nil),          // 30: stellar.ipam.v1.SetOverride
-	(*SetVoters)(nil),            // 31: stellar.ipam.v1.SetVoters
-	(*SetEncrypt)(nil),           // 32: stellar.ipam.v1.SetEncrypt
-	(*SetIPv6)(nil),              // 33: stellar.ipam.v1.SetIPv6
-	(*SetService)(nil),           // 34: stellar.ipam.v1.SetService
-	(*SetLeaseNames)(nil),        // 35: stellar.ipam.v1.SetLeaseNames
-	(*AddClient)(nil),            // 36: stellar.ipam.v1.AddClient
-	(*RemoveClient)(nil),         // 37: stellar.ipam.v1.RemoveClient
-	(*CreateNetwork)(nil),        // 38: stellar.ipam.v1.CreateNetwork
-	(*SetNetwork)(nil),           // 39: stellar.ipam.v1.SetNetwork
-	(*RemoveNetwork)(nil),        // 40: stellar.ipam.v1.RemoveNetwork
-	(*GrowNetwork)(nil),          // 41: stellar.ipam.v1.GrowNetwork
-	(*ProjectNetwork)(nil),       // 42: stellar.ipam.v1.ProjectNetwork
-	(*UpProject)(nil),            // 43: stellar.ipam.v1.UpProject
-	(*DownProject)(nil),          // 44: stellar.ipam.v1.DownProject
-	(*SetPlacement)(nil),         // 45: stellar.ipam.v1.SetPlacement
-	(*ListenPort)(nil),           // 46: stellar.ipam.v1.ListenPort
-	(*AddPortForward)(nil),       // 47: stellar.ipam.v1.AddPortForward
-	(*PinPortForward)(nil),       // 48: stellar.ipam.v1.PinPortForward
-	(*AddPinnedPortForward)(nil), // 49: stellar.ipam.v1.AddPinnedPortForward
-	(*UpdatePortPin)(nil),        // 50: stellar.ipam.v1.UpdatePortPin
-	(*PortTarget)(nil),           // 51: stellar.ipam.v1.PortTarget
-	(*RemovePortForward)(nil),    // 52: stellar.ipam.v1.RemovePortForward
-	(*Grant)(nil),                // 53: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),         // 54: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),          // 55: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),            // 56: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),      // 57: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),           // 58: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),            // 59: stellar.ipam.v1.ClaimHeld
-	(*Revision)(nil),             // 60: stellar.ipam.v1.Revision
-	(*ReclaimNetwork)(nil),       // 61: stellar.ipam.v1.ReclaimNetwork
-	(*ReportRevoked)(nil),        // 62: stellar.ipam.v1.ReportRevoked
+	(*PinRecord)(nil),            // 31: stellar.ipam.v1.PinRecord
+	(*VoidRecordPin)(nil),        // 32: stellar.ipam.v1.VoidRecordPin
+	(*SetVoters)(nil),            // 33: stellar.ipam.v1.SetVoters
+	(*SetEncrypt)(nil),           // 34: stellar.ipam.v1.SetEncrypt
+	(*SetIPv6)(nil),              // 35: stellar.ipam.v1.SetIPv6
+	(*SetService)(nil),           // 36: stellar.ipam.v1.SetService
+	(*SetLeaseNames)(nil),        // 37: stellar.ipam.v1.SetLeaseNames
+	(*AddClient)(nil),            // 38: stellar.ipam.v1.AddClient
+	(*RemoveClient)(nil),         // 39: stellar.ipam.v1.RemoveClient
+	(*CreateNetwork)(nil),        // 40: stellar.ipam.v1.CreateNetwork
+	(*SetNetwork)(nil),           // 41: stellar.ipam.v1.SetNetwork
+	(*RemoveNetwork)(nil),        // 42: stellar.ipam.v1.RemoveNetwork
+	(*GrowNetwork)(nil),          // 43: stellar.ipam.v1.GrowNetwork
+	(*ProjectNetwork)(nil),       // 44: stellar.ipam.v1.ProjectNetwork
+	(*UpProject)(nil),            // 45: stellar.ipam.v1.UpProject
+	(*DownProject)(nil),          // 46: stellar.ipam.v1.DownProject
+	(*SetPlacement)(nil),         // 47: stellar.ipam.v1.SetPlacement
+	(*ListenPort)(nil),           // 48: stellar.ipam.v1.ListenPort
+	(*AddPortForward)(nil),       // 49: stellar.ipam.v1.AddPortForward
+	(*PinPortForward)(nil),       // 50: stellar.ipam.v1.PinPortForward
+	(*AddPinnedPortForward)(nil), // 51: stellar.ipam.v1.AddPinnedPortForward
+	(*UpdatePortPin)(nil),        // 52: stellar.ipam.v1.UpdatePortPin
+	(*PortTarget)(nil),           // 53: stellar.ipam.v1.PortTarget
+	(*RemovePortForward)(nil),    // 54: stellar.ipam.v1.RemovePortForward
+	(*Grant)(nil),                // 55: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),         // 56: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),          // 57: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),            // 58: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),      // 59: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),           // 60: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),            // 61: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),             // 62: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),       // 63: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),        // 64: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,   // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -5742,99 +5927,104 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	24,  // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
 	25,  // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
 	26,  // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	56,  // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	57,  // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	58,  // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	59,  // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	58,  // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	59,  // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	60,  // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	61,  // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
 	28,  // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
 	29,  // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
-	34,  // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
-	36,  // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
-	37,  // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
-	38,  // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
-	39,  // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
-	40,  // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	54,  // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	55,  // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
-	35,  // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	61,  // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
-	62,  // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
-	41,  // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
-	43,  // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
-	44,  // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
-	33,  // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
+	36,  // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
+	38,  // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
+	39,  // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
+	40,  // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
+	41,  // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
+	42,  // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
+	56,  // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	57,  // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	37,  // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
+	63,  // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	64,  // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	43,  // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
+	45,  // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
+	46,  // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
+	35,  // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
 	27,  // 39: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
-	45,  // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
-	47,  // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
-	52,  // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
+	47,  // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
+	49,  // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
+	54,  // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
 	30,  // 43: stellar.ipam.v1.Command.set_override:type_name -> stellar.ipam.v1.SetOverride
-	48,  // 44: stellar.ipam.v1.Command.pin_port_forward:type_name -> stellar.ipam.v1.PinPortForward
-	49,  // 45: stellar.ipam.v1.Command.add_pinned_port_forward:type_name -> stellar.ipam.v1.AddPinnedPortForward
-	31,  // 46: stellar.ipam.v1.Command.set_voters:type_name -> stellar.ipam.v1.SetVoters
-	32,  // 47: stellar.ipam.v1.Command.set_encrypt:type_name -> stellar.ipam.v1.SetEncrypt
-	50,  // 48: stellar.ipam.v1.Command.update_port_pin:type_name -> stellar.ipam.v1.UpdatePortPin
-	2,   // 49: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,   // 50: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,   // 51: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,   // 52: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,   // 53: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,   // 54: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,   // 55: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,   // 56: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10,  // 57: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 58: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 59: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 60: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,   // 61: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10,  // 62: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 63: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 64: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 65: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,   // 66: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,   // 67: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,   // 68: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,   // 69: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,   // 70: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12,  // 71: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,   // 72: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12,  // 73: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,   // 74: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
-	10,  // 75: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 76: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 77: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,   // 78: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10,  // 79: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,   // 80: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,   // 81: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,   // 82: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
-	7,   // 83: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	7,   // 84: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
-	42,  // 85: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
-	7,   // 86: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	46,  // 87: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	46,  // 88: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	60,  // 89: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
-	47,  // 90: stellar.ipam.v1.AddPinnedPortForward.add:type_name -> stellar.ipam.v1.AddPortForward
-	46,  // 91: stellar.ipam.v1.UpdatePortPin.listen:type_name -> stellar.ipam.v1.ListenPort
-	60,  // 92: stellar.ipam.v1.UpdatePortPin.added:type_name -> stellar.ipam.v1.Revision
-	51,  // 93: stellar.ipam.v1.UpdatePortPin.from:type_name -> stellar.ipam.v1.PortTarget
-	51,  // 94: stellar.ipam.v1.UpdatePortPin.to:type_name -> stellar.ipam.v1.PortTarget
-	46,  // 95: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
-	53,  // 96: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	53,  // 97: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10,  // 98: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	7,   // 99: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	60,  // 100: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
-	10,  // 101: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
-	7,   // 102: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	60,  // 103: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
-	53,  // 104: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
-	46,  // 105: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
-	106, // [106:106] is the sub-list for method output_type
-	106, // [106:106] is the sub-list for method input_type
-	106, // [106:106] is the sub-list for extension type_name
-	106, // [106:106] is the sub-list for extension extendee
-	0,   // [0:106] is the sub-list for field type_name
+	50,  // 44: stellar.ipam.v1.Command.pin_port_forward:type_name -> stellar.ipam.v1.PinPortForward
+	51,  // 45: stellar.ipam.v1.Command.add_pinned_port_forward:type_name -> stellar.ipam.v1.AddPinnedPortForward
+	33,  // 46: stellar.ipam.v1.Command.set_voters:type_name -> stellar.ipam.v1.SetVoters
+	34,  // 47: stellar.ipam.v1.Command.set_encrypt:type_name -> stellar.ipam.v1.SetEncrypt
+	52,  // 48: stellar.ipam.v1.Command.update_port_pin:type_name -> stellar.ipam.v1.UpdatePortPin
+	31,  // 49: stellar.ipam.v1.Command.pin_record:type_name -> stellar.ipam.v1.PinRecord
+	32,  // 50: stellar.ipam.v1.Command.void_record_pin:type_name -> stellar.ipam.v1.VoidRecordPin
+	2,   // 51: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,   // 52: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 53: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,   // 54: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,   // 55: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,   // 56: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,   // 57: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,   // 58: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10,  // 59: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 60: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 61: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 62: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,   // 63: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10,  // 64: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 65: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 66: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 67: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,   // 68: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 69: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,   // 70: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,   // 71: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,   // 72: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12,  // 73: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,   // 74: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12,  // 75: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	53,  // 76: stellar.ipam.v1.PinRecord.from:type_name -> stellar.ipam.v1.PortTarget
+	53,  // 77: stellar.ipam.v1.PinRecord.to:type_name -> stellar.ipam.v1.PortTarget
+	62,  // 78: stellar.ipam.v1.VoidRecordPin.pinned:type_name -> stellar.ipam.v1.Revision
+	7,   // 79: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
+	10,  // 80: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 81: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 82: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,   // 83: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10,  // 84: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,   // 85: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,   // 86: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,   // 87: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
+	7,   // 88: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	7,   // 89: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
+	44,  // 90: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
+	7,   // 91: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	48,  // 92: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	48,  // 93: stellar.ipam.v1.PinPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	62,  // 94: stellar.ipam.v1.PinPortForward.added:type_name -> stellar.ipam.v1.Revision
+	49,  // 95: stellar.ipam.v1.AddPinnedPortForward.add:type_name -> stellar.ipam.v1.AddPortForward
+	48,  // 96: stellar.ipam.v1.UpdatePortPin.listen:type_name -> stellar.ipam.v1.ListenPort
+	62,  // 97: stellar.ipam.v1.UpdatePortPin.added:type_name -> stellar.ipam.v1.Revision
+	53,  // 98: stellar.ipam.v1.UpdatePortPin.from:type_name -> stellar.ipam.v1.PortTarget
+	53,  // 99: stellar.ipam.v1.UpdatePortPin.to:type_name -> stellar.ipam.v1.PortTarget
+	48,  // 100: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	55,  // 101: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	55,  // 102: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10,  // 103: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,   // 104: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	62,  // 105: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10,  // 106: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	7,   // 107: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	62,  // 108: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	55,  // 109: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	48,  // 110: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
+	111, // [111:111] is the sub-list for method output_type
+	111, // [111:111] is the sub-list for method input_type
+	111, // [111:111] is the sub-list for extension type_name
+	111, // [111:111] is the sub-list for extension extendee
+	0,   // [0:111] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -5890,16 +6080,18 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_SetVoters)(nil),
 		(*Command_SetEncrypt)(nil),
 		(*Command_UpdatePortPin)(nil),
+		(*Command_PinRecord)(nil),
+		(*Command_VoidRecordPin)(nil),
 	}
-	file_ipam_ipampb_ipam_proto_msgTypes[29].OneofWrappers = []any{}
-	file_ipam_ipampb_ipam_proto_msgTypes[35].OneofWrappers = []any{}
+	file_ipam_ipampb_ipam_proto_msgTypes[31].OneofWrappers = []any{}
+	file_ipam_ipampb_ipam_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   59,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -121,7 +121,7 @@ func decodeCheckState(m stellarv1.CheckState) api.CheckState {
 }
 
 func encodeCaveat(c api.Caveat) *stellarv1.Caveat              { return fromCaveat(nilIfZero(c)) }
-func encodePortTarget(t ipam.PortTarget) *stellarv1.PortTarget { return fromPortTarget(nilIfZero(t)) }
+func encodePortTarget(t ipam.NameOwner) *stellarv1.PortTarget { return fromPortTarget(nilIfZero(t)) }
 
 func nilIfZero[T comparable](v T) *T {
 	var zero T

@@ -836,6 +836,8 @@ func init() {
 		stellarv1Setting.Value = validText(source.Value)
 		stellarv1Setting.Override = source.Override
 		stellarv1Setting.Warning = pApiCheckFindingToPStellarv1CheckFinding(source.Warning)
+		stellarv1Setting.Owner = encodePortTarget(source.Owner)
+		stellarv1Setting.Pin = validText(source.Pin)
 		return &stellarv1Setting
 	}
 	FromSilent = func(source api.SilentNode) *v1.SilentNode {
@@ -1678,7 +1680,7 @@ func init() {
 			apiPortForward.Target = validText((*source).Target)
 			apiPortForward.AllowFrom = ipam.AllowFrom(validText((*source).AllowFrom))
 			apiPortForward.PinnedTo = validText((*source).PinnedTo)
-			apiPortForward.Pin = pStellarv1PortTargetToIpamPortTarget((*source).Pin)
+			apiPortForward.Pin = pStellarv1PortTargetToIpamNameOwner((*source).Pin)
 			apiPortForward.Masquerade = (*source).Masquerade
 			apiPortForward.HidesClients = (*source).HidesClients
 			apiPortForward.TargetNode = validText((*source).TargetNode)
@@ -1929,6 +1931,8 @@ func init() {
 			apiSetting.Value = validText((*source).Value)
 			apiSetting.Override = (*source).Override
 			apiSetting.Warning = pStellarv1CheckFindingToPApiCheckFinding((*source).Warning)
+			apiSetting.Owner = pStellarv1PortTargetToIpamNameOwner((*source).Owner)
+			apiSetting.Pin = validText((*source).Pin)
 		}
 		return apiSetting
 	}
@@ -2143,7 +2147,7 @@ func init() {
 		stellarv1Phase.Duration = durationpb.New(source.Duration)
 		return &stellarv1Phase
 	}
-	fromPortTarget = func(source *ipam.PortTarget) *v1.PortTarget {
+	fromPortTarget = func(source *ipam.NameOwner) *v1.PortTarget {
 		var pStellarv1PortTarget *v1.PortTarget
 		if source != nil {
 			var stellarv1PortTarget v1.PortTarget
@@ -3214,19 +3218,19 @@ func pStellarv1PingStartToPApiPingStart(source *v1.PingStart) *api.PingStart {
 	}
 	return pApiPingStart
 }
-func pStellarv1PortTargetToIpamPortTarget(source *v1.PortTarget) ipam.PortTarget {
-	var ipamPortTarget ipam.PortTarget
+func pStellarv1PortTargetToIpamNameOwner(source *v1.PortTarget) ipam.NameOwner {
+	var ipamNameOwner ipam.NameOwner
 	if source != nil {
-		ipamPortTarget.Node = validText((*source).Node)
-		ipamPortTarget.Project = validText((*source).Project)
-		ipamPortTarget.Service = validText((*source).Service)
-		ipamPortTarget.Name = validText((*source).Name)
-		ipamPortTarget.External = (*source).External
-		ipamPortTarget.ByLabel = (*source).ByLabel
-		ipamPortTarget.Connected = (*source).Connected
-		ipamPortTarget.Namespace = validText((*source).Namespace)
+		ipamNameOwner.Node = validText((*source).Node)
+		ipamNameOwner.Project = validText((*source).Project)
+		ipamNameOwner.Service = validText((*source).Service)
+		ipamNameOwner.Name = validText((*source).Name)
+		ipamNameOwner.External = (*source).External
+		ipamNameOwner.ByLabel = (*source).ByLabel
+		ipamNameOwner.Connected = (*source).Connected
+		ipamNameOwner.Namespace = validText((*source).Namespace)
 	}
-	return ipamPortTarget
+	return ipamNameOwner
 }
 func pStellarv1ProjectNetworkToApiProjectNetwork(source *v1.ProjectNetwork) api.ProjectNetwork {
 	var apiProjectNetwork api.ProjectNetwork

@@ -192,7 +192,7 @@ var (
 	FromPortForward func(api.PortForward) *stellarv1.PortForward
 	//goverter:map Port PublishedPort
 	ToPortForward        func(*stellarv1.PortForward) api.PortForward
-	fromPortTarget       func(*ipam.PortTarget) *stellarv1.PortTarget
+	fromPortTarget       func(*ipam.NameOwner) *stellarv1.PortTarget
 	FromPortForwardSpec  func(api.PortForwardSpec) *stellarv1.PortsAddRequest
 	ToPortForwardSpec    func(*stellarv1.PortsAddRequest) api.PortForwardSpec
 	FromPortForwardQuery func(api.PortForwardQuery) *stellarv1.PortsListRequest

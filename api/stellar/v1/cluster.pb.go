@@ -851,8 +851,13 @@ type Setting struct {
 	Value string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	// True for a DNS record that overrides the public record of its name. A change ignores the field.
 	Override bool `protobuf:"varint,3,opt,name=override,proto3" json:"override,omitempty"`
-	// Set for a DNS record whose target is the name of several unrelated containers. A change ignores the field.
-	Warning       *CheckFinding `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
+	// Set for a DNS record whose target has several owners, or whose pinned owner is gone. A change ignores the field.
+	Warning *CheckFinding `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
+	// The owner to which a DNS record is pinned. It is absent without a pin, and for a void one. A change ignores the field.
+	Owner *PortTarget `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	// In a change of a DNS record, it selects one owner of the target, as the pin of a forwarded port's request does.
+	// An agent below level 10 ignores the field.
+	Pin           string `protobuf:"bytes,6,opt,name=pin,proto3" json:"pin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -913,6 +918,20 @@ func (x *Setting) GetWarning() *CheckFinding {
 		return x.Warning
 	}
 	return nil
+}
+
+func (x *Setting) GetOwner() *PortTarget {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
+}
+
+func (x *Setting) GetPin() string {
+	if x != nil {
+		return x.Pin
+	}
+	return ""
 }
 
 type ClusterEndReclaimRequest struct {
@@ -1001,7 +1020,7 @@ var File_stellar_v1_cluster_proto protoreflect.FileDescriptor
 const file_stellar_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18stellar/v1/cluster.proto\x12\n" +
-	"stellar.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16stellar/v1/check.proto\x1a\x15stellar/v1/raft.proto\"v\n" +
+	"stellar.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16stellar/v1/check.proto\x1a\x16stellar/v1/ports.proto\x1a\x15stellar/v1/raft.proto\"v\n" +
 	"\x12ClusterJoinRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x18\n" +
@@ -1052,12 +1071,14 @@ const file_stellar_v1_cluster_proto_rawDesc = "" +
 	"\x16ClusterSettingsRequest\x12+\n" +
 	"\x06change\x18\x01 \x01(\v2\x13.stellar.v1.SettingR\x06change\"J\n" +
 	"\x17ClusterSettingsResponse\x12/\n" +
-	"\bsettings\x18\x01 \x03(\v2\x13.stellar.v1.SettingR\bsettings\"\x81\x01\n" +
+	"\bsettings\x18\x01 \x03(\v2\x13.stellar.v1.SettingR\bsettings\"\xc1\x01\n" +
 	"\aSetting\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x1a\n" +
 	"\boverride\x18\x03 \x01(\bR\boverride\x122\n" +
-	"\awarning\x18\x04 \x01(\v2\x18.stellar.v1.CheckFindingR\awarning\"\x1a\n" +
+	"\awarning\x18\x04 \x01(\v2\x18.stellar.v1.CheckFindingR\awarning\x12,\n" +
+	"\x05owner\x18\x05 \x01(\v2\x16.stellar.v1.PortTargetR\x05owner\x12\x10\n" +
+	"\x03pin\x18\x06 \x01(\tR\x03pin\"\x1a\n" +
 	"\x18ClusterEndReclaimRequest\";\n" +
 	"\x19ClusterEndReclaimResponse\x12\x1e\n" +
 	"\n" +
@@ -1109,6 +1130,7 @@ var file_stellar_v1_cluster_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),        // 18: google.protobuf.Duration
 	(*timestamppb.Timestamp)(nil),      // 19: google.protobuf.Timestamp
 	(*CheckFinding)(nil),               // 20: stellar.v1.CheckFinding
+	(*PortTarget)(nil),                 // 21: stellar.v1.PortTarget
 }
 var file_stellar_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: stellar.v1.ClusterLeaveResponse.removal:type_name -> stellar.v1.Removal
@@ -1121,25 +1143,26 @@ var file_stellar_v1_cluster_proto_depIdxs = []int32{
 	14, // 7: stellar.v1.ClusterSettingsRequest.change:type_name -> stellar.v1.Setting
 	14, // 8: stellar.v1.ClusterSettingsResponse.settings:type_name -> stellar.v1.Setting
 	20, // 9: stellar.v1.Setting.warning:type_name -> stellar.v1.CheckFinding
-	0,  // 10: stellar.v1.Cluster.Join:input_type -> stellar.v1.ClusterJoinRequest
-	2,  // 11: stellar.v1.Cluster.Leave:input_type -> stellar.v1.ClusterLeaveRequest
-	5,  // 12: stellar.v1.Cluster.CreateToken:input_type -> stellar.v1.ClusterCreateTokenRequest
-	7,  // 13: stellar.v1.Cluster.ListTokens:input_type -> stellar.v1.ClusterListTokensRequest
-	9,  // 14: stellar.v1.Cluster.RevokeToken:input_type -> stellar.v1.ClusterRevokeTokenRequest
-	15, // 15: stellar.v1.Cluster.EndReclaim:input_type -> stellar.v1.ClusterEndReclaimRequest
-	12, // 16: stellar.v1.Cluster.Settings:input_type -> stellar.v1.ClusterSettingsRequest
-	1,  // 17: stellar.v1.Cluster.Join:output_type -> stellar.v1.ClusterJoinResponse
-	3,  // 18: stellar.v1.Cluster.Leave:output_type -> stellar.v1.ClusterLeaveResponse
-	6,  // 19: stellar.v1.Cluster.CreateToken:output_type -> stellar.v1.ClusterCreateTokenResponse
-	8,  // 20: stellar.v1.Cluster.ListTokens:output_type -> stellar.v1.ClusterListTokensResponse
-	10, // 21: stellar.v1.Cluster.RevokeToken:output_type -> stellar.v1.ClusterRevokeTokenResponse
-	16, // 22: stellar.v1.Cluster.EndReclaim:output_type -> stellar.v1.ClusterEndReclaimResponse
-	13, // 23: stellar.v1.Cluster.Settings:output_type -> stellar.v1.ClusterSettingsResponse
-	17, // [17:24] is the sub-list for method output_type
-	10, // [10:17] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	21, // 10: stellar.v1.Setting.owner:type_name -> stellar.v1.PortTarget
+	0,  // 11: stellar.v1.Cluster.Join:input_type -> stellar.v1.ClusterJoinRequest
+	2,  // 12: stellar.v1.Cluster.Leave:input_type -> stellar.v1.ClusterLeaveRequest
+	5,  // 13: stellar.v1.Cluster.CreateToken:input_type -> stellar.v1.ClusterCreateTokenRequest
+	7,  // 14: stellar.v1.Cluster.ListTokens:input_type -> stellar.v1.ClusterListTokensRequest
+	9,  // 15: stellar.v1.Cluster.RevokeToken:input_type -> stellar.v1.ClusterRevokeTokenRequest
+	15, // 16: stellar.v1.Cluster.EndReclaim:input_type -> stellar.v1.ClusterEndReclaimRequest
+	12, // 17: stellar.v1.Cluster.Settings:input_type -> stellar.v1.ClusterSettingsRequest
+	1,  // 18: stellar.v1.Cluster.Join:output_type -> stellar.v1.ClusterJoinResponse
+	3,  // 19: stellar.v1.Cluster.Leave:output_type -> stellar.v1.ClusterLeaveResponse
+	6,  // 20: stellar.v1.Cluster.CreateToken:output_type -> stellar.v1.ClusterCreateTokenResponse
+	8,  // 21: stellar.v1.Cluster.ListTokens:output_type -> stellar.v1.ClusterListTokensResponse
+	10, // 22: stellar.v1.Cluster.RevokeToken:output_type -> stellar.v1.ClusterRevokeTokenResponse
+	16, // 23: stellar.v1.Cluster.EndReclaim:output_type -> stellar.v1.ClusterEndReclaimResponse
+	13, // 24: stellar.v1.Cluster.Settings:output_type -> stellar.v1.ClusterSettingsResponse
+	18, // [18:25] is the sub-list for method output_type
+	11, // [11:18] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_cluster_proto_init() }
@@ -1148,6 +1171,7 @@ func file_stellar_v1_cluster_proto_init() {
 		return
 	}
 	file_stellar_v1_check_proto_init()
+	file_stellar_v1_ports_proto_init()
 	file_stellar_v1_raft_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -111,6 +111,7 @@ const (
 	HostNames          = "host-names"
 	NameShared         = "name-shared"
 	NameShadowed       = "name-shadowed"
+	RecordTargetGone   = "record-target-gone"
 	NameAnswer         = "name-answer"
 	NetworkApart       = "network-apart"
 	PathClosed         = "path-closed"

@@ -122,6 +122,7 @@ var Kinds = []Kind{
 	{Code: HostNames, Report: AsWarning},
 	{Code: NameShadowed, Scope: Cluster},
 	{Code: NameShared, Scope: Cluster},
+	{Code: RecordTargetGone, Scope: Cluster},
 
 	// Docker, compose and discovery.
 	{Code: DockerIgnored, Noun: "container"},

@@ -27,7 +27,7 @@ func TestForwardFindingNamesPortOnce(t *testing.T) {
 
 // The user changes a target on its own machine, so that machine's check must fail too.
 func TestPortFindingsReachTheTargetsMachine(t *testing.T) {
-	here, elsewhere := ipam.PortTarget{Node: healthy().Node, Name: "web"}, ipam.PortTarget{Node: "elsewhere", Name: "web"}
+	here, elsewhere := ipam.NameOwner{Node: healthy().Node, Name: "web"}, ipam.NameOwner{Node: "elsewhere", Name: "web"}
 	closed := &api.CheckFinding{Severity: api.SeverityError, Code: cause.PortForward, Message: "closed"}
 	for _, tt := range []struct {
 		name string

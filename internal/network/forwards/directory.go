@@ -148,7 +148,7 @@ type Container struct {
 	zone.Host // the container's DNS entry in the forwarded port's network
 	// Leases lists the container's addresses in non-internal networks, in the order of the container's networks.
 	Leases []netip.Addr
-	Target ipam.PortTarget
+	Target ipam.NameOwner
 }
 
 // Containers returns the containers to which the forwarded port f may lead. They have its target's name, and its pin

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -43,21 +44,13 @@ func (p Planner) pinUpdates(all []Route) (updates []pinUpdate) {
 	return updates
 }
 
-// follow returns the pin that a listener's route calls for. A pin follows its target to the label stellar.io/service, and
-// to the replica that has the port once the pinned container has stopped or its machine is dead.
-func (p Planner) follow(r Route) ipam.PortTarget {
+// follow returns the pin that a listener's route calls for.
+func (p Planner) follow(r Route) ipam.NameOwner {
 	if r.Machine.ID == "" || p.isDead(r.Machine.ID) {
 		return r.Pin
 	}
-	serving := r.Container.Target
-	if serving.ByLabel && !r.Pin.ByLabel && !r.Container.ServiceByLabel {
-		return r.Pin // Without the mark, the container may belong to a project that is not replicated yet.
-	}
-	pinnedRuns := slices.ContainsFunc(p.Containers(r.PortForward), func(c Container) bool { return r.Pin.IsSame(c.Target) && !p.isDead(c.Node) })
-	if pinnedRuns && !r.Pin.IsSame(serving) {
-		return r.Pin
-	}
-	return serving
+	isGone := func(h zone.Host) bool { return !p.admits(r.PortForward, h) || p.isDead(h.Node) }
+	return p.Owners().Follow(r.Pin, &r.Container.Host, slices.DeleteFunc(slices.Clone(p.Hosts), isGone))
 }
 
 func (p Planner) isDead(node ipam.NodeID) bool { return p.peer(node).State == monitor.Dead }

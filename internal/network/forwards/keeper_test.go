@@ -152,7 +152,7 @@ func (b *keeperBed) addPort(listener string, port uint16) {
 	listen := ipam.ListenPort{Node: listener, Protocol: ipam.ProtocolTCP, Port: port, Count: 1}
 	b.commit(ipam.AddPinnedPortForward{
 		Add: ipam.AddPortForward{ListenPort: listen, Network: ipam.DefaultNetwork, Target: "web", TargetPort: 80},
-		Pin: ipam.PortTarget{Node: "home", Name: "web-1", Service: "web", ByLabel: true, Namespace: ipam.DefaultNamespace},
+		Pin: ipam.NameOwner{Node: "home", Name: "web-1", Service: "web", ByLabel: true, Namespace: ipam.DefaultNamespace},
 	})
 }
 
@@ -239,7 +239,7 @@ func TestVoidPinStaysVoid(t *testing.T) {
 	onNode(t, "home", func(b *keeperBed) {
 		pin := ipam.AddPinnedPortForward{
 			Add: ipam.AddPortForward{ListenPort: ipam.ListenPort{Node: "server", Protocol: ipam.ProtocolTCP, Port: 80, Count: 1}, Network: ipam.DefaultNetwork, Target: "nas", TargetPort: 80},
-			Pin: ipam.PortTarget{Node: "home", Name: "nas", External: true, Namespace: external.Namespace},
+			Pin: ipam.NameOwner{Node: "home", Name: "nas", External: true, Namespace: external.Namespace},
 		}
 		wantVoid := func(when string, want bool) {
 			b.t.Helper()

@@ -15,8 +15,8 @@ import (
 
 // Report is what a target's node knows about another node's port with a legacy pin.
 type Report struct {
-	Pin        ipam.PortTarget // the target to which that node delivers the port; zero if it delivers nothing
-	Masquerade bool            // the port hid its clients at that node's upgrade
+	Pin        ipam.NameOwner // the target to which that node delivers the port; zero if it delivers nothing
+	Masquerade bool           // the port hid its clients at that node's upgrade
 }
 
 // inherit copies the derived pins from the previous Directory. A change of the replicated pin overrules the derived one,

@@ -18,25 +18,25 @@ import (
 func TestReleasedPortPins(t *testing.T) {
 	t.Parallel()
 	service := func(project, name string) ipam.PortPin {
-		return ipam.PortPin{Pin: ipam.PortTarget{Node: "b", Project: project, Service: name, Namespace: ipam.DefaultNamespace}}
+		return ipam.PortPin{Pin: ipam.NameOwner{Node: "b", Project: project, Service: name, Namespace: ipam.DefaultNamespace}}
 	}
 	level7 := map[uint16]ipam.PortPin{8000: service("blue", "site"), 8001: service("storage", "files"), 8002: service("new", "wiki")}
 	level8 := map[uint16]ipam.PortPin{
-		5001: {Pin: ipam.PortTarget{Node: "b", Name: "nas", External: true, Namespace: external.Namespace}, Masquerade: true},
+		5001: {Pin: ipam.NameOwner{Node: "b", Name: "nas", External: true, Namespace: external.Namespace}, Masquerade: true},
 		8000: service("green", "site"),
 		8001: service("storage", "files"),
 		8002: service("old", "wiki"),
 		8003: service("shop", "web"), // It does not run.
-		8004: {Pin: ipam.PortTarget{Node: "b", Name: "report", Namespace: "jobs"}},
-		8005: {Pin: ipam.PortTarget{Node: "b", Name: "api-1", Service: "api", ByLabel: true, Namespace: ipam.DefaultNamespace}},
+		8004: {Pin: ipam.NameOwner{Node: "b", Name: "report", Namespace: "jobs"}},
+		8005: {Pin: ipam.NameOwner{Node: "b", Name: "api-1", Service: "api", ByLabel: true, Namespace: ipam.DefaultNamespace}},
 		8006: {}, // It has never had a target.
 		8007: service("blue", "site"),
 	}
 	level9 := map[uint16]ipam.PortPin{
 		5001: level8[5001],
-		8000: {Pin: ipam.PortTarget{Node: "b", Name: "report", Namespace: "batch"}},
-		8001: {Pin: ipam.PortTarget{Node: "b", Name: "api-2", Service: "api", ByLabel: true, Namespace: ipam.DefaultNamespace}},
-		8002: {Pin: ipam.PortTarget{Node: "b", Name: "pg1", Namespace: ipam.DefaultNamespace}, Masquerade: true},
+		8000: {Pin: ipam.NameOwner{Node: "b", Name: "report", Namespace: "batch"}},
+		8001: {Pin: ipam.NameOwner{Node: "b", Name: "api-2", Service: "api", ByLabel: true, Namespace: ipam.DefaultNamespace}},
+		8002: {Pin: ipam.NameOwner{Node: "b", Name: "pg1", Namespace: ipam.DefaultNamespace}, Masquerade: true},
 	}
 	for _, tt := range []struct {
 		dir  string
@@ -143,7 +143,7 @@ func TestExactRestoreRemovesPin(t *testing.T) {
 		if isUpgraded {
 			b.finishUpgrade()
 		} else {
-			b.cluster.Ports[0].Pin = ipam.PortTarget{Node: "home", Project: "blue", Service: "web"}
+			b.cluster.Ports[0].Pin = ipam.NameOwner{Node: "home", Project: "blue", Service: "web"}
 		}
 		b.play("heal, >home/blue", isUpgraded)
 		b.cluster.Ports[0].PortPin = ipam.PortPin{}
@@ -158,7 +158,7 @@ func TestExactRestoreRemovesPin(t *testing.T) {
 func TestRestoredLegacyPinIsCompleted(t *testing.T) {
 	t.Parallel()
 	b := newPinBed(t)
-	b.cluster.Ports[0].Pin = ipam.PortTarget{Node: "home", Name: "web", External: true}
+	b.cluster.Ports[0].Pin = ipam.NameOwner{Node: "home", Name: "web", External: true}
 	b.play("+home/a plain, >, +home/nas external, >home/nas", false)
 	b.replicate()
 	if f := b.cluster.Ports[0]; f.Pin.Namespace != external.Namespace || !f.Masquerade {

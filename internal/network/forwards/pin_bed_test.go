@@ -127,12 +127,12 @@ func (b *pinBed) find(name string) int {
 func (b *pinBed) pin(h zone.Host) {
 	d, f := b.cluster, b.cluster.Ports[0]
 	d.SetHosts(b.hosts)
-	selector := d.choiceOf(f, Container{Host: h, Target: d.TargetOf(h)}).Selector
+	selector := d.Owners().ChoiceOf(&h, slices.DeleteFunc(slices.Clone(d.Hosts), func(o zone.Host) bool { return !hasName(o, f) })).Selector
 	selected := d.Select(f, selector)
 	if len(selected) != 1 || !selected[0].IsSame(d.TargetOf(h)) {
 		b.t.Fatalf("--pin %s selects %v, want %s", selector, selected, d.TargetOf(h))
 	}
-	b.cluster.Ports[0].PortPin = ipam.PortPin{Pin: selected[0].PortTarget}
+	b.cluster.Ports[0].PortPin = ipam.PortPin{Pin: selected[0].NameOwner}
 }
 
 // restart passes a node's state through its file.

@@ -183,7 +183,7 @@ func hidesClients(c Container, delivery portforward.Delivery) bool {
 }
 
 // MasqueradeFinding says why a target gets no public port without --masquerade. It has no fix, which package portadmin adds.
-func MasqueradeFinding(t ipam.PortTarget) cause.Finding {
+func MasqueradeFinding(t ipam.NameOwner) cause.Finding {
 	message := t.String() + " would see a private address in place of each visitor's"
 	if !t.External {
 		message += ", because its default route bypasses its host, as with macvlan or a VPN"

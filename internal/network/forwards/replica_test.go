@@ -25,7 +25,7 @@ func TestPortChoosesReplica(t *testing.T) {
 			Machines: []Machine{{ID: "a", Name: "server"}},
 			Ports:    []ipam.PortForward{{ListenPort: ipam.ListenPort{Node: "server", Port: 80, Count: 1}, Network: "default", Target: "web", TargetPort: 80}},
 		}}
-		p.Ports[0].Pin = ipam.PortTarget{Node: "server", Name: "web-1", Service: "web", ByLabel: true}
+		p.Ports[0].Pin = ipam.NameOwner{Node: "server", Name: "web-1", Service: "web", ByLabel: true}
 		last := netip.MustParseAddr("172.16.0.1")
 		for _, h := range replicas {
 			last = last.Next()

@@ -39,9 +39,9 @@ func (s saved) NeedsFile() bool { return len(s.Directory.Ports) > 0 }
 type history struct {
 	Added ipam.Revision `json:"added"`
 	// Present is the target to which the port leads or last led, and Container is the container that it used.
-	Present   ipam.PortTarget `json:"present"`
-	Container containerKey    `json:"container"`
-	Pin       ipam.PortTarget `json:"pin"` // It may not be replicated. At level 7 it may name only a node.
+	Present   ipam.NameOwner `json:"present"`
+	Container containerKey   `json:"container"`
+	Pin       ipam.NameOwner `json:"pin"` // It may not be replicated. At level 7 it may name only a node.
 }
 
 // load reads the state file of the node self. If an earlier release wrote the file, load derives a pin for each port, so

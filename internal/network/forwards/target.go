@@ -4,50 +4,31 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/network/dns/zone"
-	"stellar.io/stellar/internal/network/external"
-	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
 )
 
+// NodeName implements zone.Nodes.
+func (d Directory) NodeName(id ipam.NodeID) string { return d.ByID(id).Name }
+
+// NodeID implements zone.Nodes.
+func (d Directory) NodeID(name string) ipam.NodeID { return d.ByName(name).ID }
+
+// Owners assigns the hosts to their owners.
+func (d Directory) Owners() zone.Owners { return zone.Owners{Nodes: d, Splits: d.Splits} }
+
 // TargetOf returns the target to which a host belongs.
-func (d Directory) TargetOf(h zone.Host) ipam.PortTarget {
-	t := ipam.PortTarget{Node: d.ByID(h.Node).Name, Project: h.Project, Namespace: zone.NamespaceOf(h.Owner)}
-	t.External = t.Namespace == external.Namespace
-	if len(h.Services) > 0 {
-		// Without a project, a service comes from the label, or is the own name of a container with a readiness probe.
-		// An agent of level 8 omits the label's mark for such a container.
-		mayBeOnlyProbe := h.Port != 0 && h.Services[0] == h.Name
-		t.ByLabel = h.ServiceByLabel || h.Project == "" && !mayBeOnlyProbe
-		if t.ByLabel || t.Project != "" {
-			t.Service = h.Services[0]
-		}
-	}
-	if t.Project == "" || t.Service == "" {
-		t.Name = h.Name
-	}
-	return t
-}
+func (d Directory) TargetOf(h zone.Host) ipam.NameOwner { return d.Owners().Of(&h) }
 
 // admits reports whether a host is the target of f's pin, or one of that target's replicas.
 func (d Directory) admits(f ipam.PortForward, h zone.Host) bool {
-	pin, t := f.Pin, d.TargetOf(h)
-	switch {
-	case pin.Node == "" || f.PinVoid || !hasName(h, f):
-		return false
-	case pin.ByLabel:
-		return pin.SharesLabel(t)
-	case pin.Name != "":
-		return pin.IsSame(t)
-	}
-	// The label stellar.io/service replaces the compose service in a host, which keeps that service among its names.
-	if t.ByLabel && h.IsCalled(pin.Service) {
-		t.Service = pin.Service
-	}
-	if t.Node == pin.Node {
-		return pin.IsSame(t)
-	}
-	pinned := project.Identity{Node: d.ByName(pin.Node).ID, Project: pin.Project}
-	return t.Service == pin.Service && d.Splits.InOneProject(pinned, project.Identity{Node: h.Node, Project: t.Project})
+	return !f.PinVoid && hasName(h, f) && d.Owners().Includes(f.Pin, &h)
+}
+
+// Select returns the running targets of f's name that a selector stands for, or all of them for the empty selector. It
+// ignores the pin of f.
+func (d Directory) Select(f ipam.PortForward, selector string) []zone.Choice {
+	named := slices.DeleteFunc(slices.Clone(d.Hosts), func(h zone.Host) bool { return !hasName(h, f) })
+	return d.Owners().Select(named, selector)
 }
 
 // voidPins marks the pins whose external service the node self has removed. Only that node knows of the removal, and it

@@ -25,7 +25,7 @@ func movingServer(self ipam.NodeID, ports ...ipam.PortForward) Planner {
 		p.Hosts = append(p.Hosts, zone.Host{Addr: netip.AddrFrom4([4]byte{172, 16, 2, byte(2 + i)}), Owner: name, Node: "home", Network: "default", Services: []string{name}})
 	}
 	for i, f := range ports {
-		f.TransitPort, f.Pin = uint16(1000+i), ipam.PortTarget{Node: "home", Name: f.Target, Service: f.Target, ByLabel: true}
+		f.TransitPort, f.Pin = uint16(1000+i), ipam.NameOwner{Node: "home", Name: f.Target, Service: f.Target, ByLabel: true}
 		p.Ports = append(p.Ports, f)
 	}
 	return p

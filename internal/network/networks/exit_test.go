@@ -47,7 +47,7 @@ func TestReviewExit(t *testing.T) {
 	exit := func(network, node string) ipam.Command { return ipam.SetNetwork{Name: network, Exit: &node} }
 	port := func(node string) ipam.Command {
 		add := ipam.AddPortForward{ListenPort: ipam.ListenPort{Node: node, Protocol: ipam.ProtocolTCP, Port: 25, Count: 1}, Network: "mail", Target: "smtp", TargetPort: 25}
-		return ipam.AddPinnedPortForward{Add: add, Pin: ipam.PortTarget{Node: "home", Name: "smtp", Namespace: ipam.DefaultNamespace}}
+		return ipam.AddPinnedPortForward{Add: add, Pin: ipam.NameOwner{Node: "home", Name: "smtp", Namespace: ipam.DefaultNamespace}}
 	}
 	for _, c := range []struct {
 		name            string

@@ -78,15 +78,7 @@ func needsDialBacks(s *ipam.State, self ipam.NodeID) bool {
 	if !published || own.Hidden || hasPublicAddress(m) {
 		return false
 	}
-	if c, _ := s.Cluster(); c.Level >= ipam.UnreachedLevel {
-		return true
-	}
-	for other := range s.Nodes() {
-		if !other.Removed && other.Role != ipam.RoleRouter && other.Version.Level() < ipam.UnreachedLevel {
-			return false
-		}
-	}
-	return true
+	return s.MembersHaveLevel(ipam.UnreachedLevel)
 }
 
 func hasPublicAddress(m ipam.Node) bool {

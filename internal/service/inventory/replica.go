@@ -132,7 +132,7 @@ func (v *clusterView) addRunning(hosts []zone.Host, nodeNames map[ipam.NodeID]st
 	}
 }
 
-func (v *clusterView) describeHost(host zone.Host, target ipam.PortTarget, node string) api.ServiceInstance {
+func (v *clusterView) describeHost(host zone.Host, target ipam.NameOwner, node string) api.ServiceInstance {
 	s := api.ServiceInstance{
 		Project: host.Project, Service: target.Service, Node: node, Local: node == v.self,
 		Name: host.Name, Address: host.Addr, State: api.ServiceRunning,

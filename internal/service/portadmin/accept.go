@@ -126,8 +126,8 @@ func (c cluster) withTarget(add addition, selector string) (addition, error) {
 	isChosen := func(running forwards.Container) bool {
 		return running.Target.Node == choice.Node && running.Owner == choice.Owner
 	}
-	keepsTarget := add.Pin.IsSame(choice.PortTarget) || slices.ContainsFunc(c.withPort(add.PortForward).Containers(add.PortForward), isChosen)
-	add.PortPin = ipam.PortPin{Pin: choice.PortTarget, Masquerade: add.Masquerade && keepsTarget}
+	keepsTarget := add.Pin.IsSame(choice.NameOwner) || slices.ContainsFunc(c.withPort(add.PortForward).Containers(add.PortForward), isChosen)
+	add.PortPin = ipam.PortPin{Pin: choice.NameOwner, Masquerade: add.Masquerade && keepsTarget}
 	add.writesPin, add.hidesClients = true, choice.External
 	running := c.withPort(add.PortForward).Containers(add.PortForward)
 	if i := slices.IndexFunc(running, isChosen); i >= 0 {

@@ -63,12 +63,12 @@ func testCluster(t *testing.T, descriptions []string, more ...ipam.Command) clus
 	return c
 }
 
-func traefikOf(node, project string) ipam.PortTarget {
-	return ipam.PortTarget{Node: node, Project: project, Service: "traefik", Namespace: ipam.DefaultNamespace}
+func traefikOf(node, project string) ipam.NameOwner {
+	return ipam.NameOwner{Node: node, Project: project, Service: "traefik", Namespace: ipam.DefaultNamespace}
 }
 
 // proxyPort returns the command that forwards port 443 of the node server to a target called traefik in network proxy.
-func proxyPort(pin ipam.PortTarget, masquerade bool) ipam.AddPinnedPortForward {
+func proxyPort(pin ipam.NameOwner, masquerade bool) ipam.AddPinnedPortForward {
 	port := ipam.ListenPort{Node: "server", Protocol: ipam.ProtocolTCP, Port: 443, Count: 1}
 	add := ipam.AddPortForward{ListenPort: port, Network: "proxy", Target: "traefik", TargetPort: 443, AllowFrom: "203.0.113.7/32"}
 	return ipam.AddPinnedPortForward{Add: add, Pin: pin, Masquerade: masquerade}

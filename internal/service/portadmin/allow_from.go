@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/hostaddr"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/ipam"
 )
@@ -100,7 +101,7 @@ func reopenCommand(f ipam.PortForward, client netip.Addr) string {
 	open.AllowFrom = withClient(open.AllowFrom, client)
 	command := forwards.RemovalCommand(f) + " && " + AddCommand(Describe(open))
 	if f.Pin.Node != "" { // The new port must have the same target.
-		command += pinFlag(forwards.QualifiedSelector(f.Pin))
+		command += zone.PinFlag(zone.QualifiedSelector(f.Pin))
 	}
 	return command
 }

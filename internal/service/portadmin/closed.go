@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/project"
@@ -39,7 +40,7 @@ const masqueradeAdvice = "make sure that the target's program does not trust pri
 func (c cluster) explainMissingTarget(f ipam.PortForward, found cause.Finding, start string) cause.Finding {
 	others := c.candidates(f)
 	_, networkExists := c.state.Network(f.Network)
-	hasMoved := slices.ContainsFunc(others, func(other forwards.Choice) bool { return f.Pin.IsSame(other.PortTarget) })
+	hasMoved := slices.ContainsFunc(others, func(other zone.Choice) bool { return f.Pin.IsSame(other.NameOwner) })
 	isReplaced := hasMoved || !networkExists && len(others) > 0
 	var fixes []string
 	if c.ByName(f.Pin.Node).ID != "" && !f.PinVoid && !isReplaced {
@@ -50,15 +51,15 @@ func (c cluster) explainMissingTarget(f ipam.PortForward, found cause.Finding, s
 		fixes = append(fixes, c.pinFixes(f, others))
 	}
 	// A new name on the target's own machine most often comes from a renamed folder.
-	if slices.ContainsFunc(others, func(other forwards.Choice) bool { return other.Node == f.Pin.Node }) {
+	if slices.ContainsFunc(others, func(other zone.Choice) bool { return other.Node == f.Pin.Node }) {
 		slices.Reverse(fixes)
 	}
 	found.Mend = strings.Join(fixes, "; or ")
 	switch {
 	case found.Mend != "":
 	case f.Pin.External && c.ByName(f.Pin.Node).ID != "":
-		again := forwards.Choice{PortTarget: f.Pin, Network: f.Network, Selector: forwards.QualifiedSelector(f.Pin)}
-		found.Mend = "add the external service again; then, " + c.pinFixes(f, []forwards.Choice{again})
+		again := zone.Choice{NameOwner: f.Pin, Network: f.Network, Selector: zone.QualifiedSelector(f.Pin)}
+		found.Mend = "add the external service again; then, " + c.pinFixes(f, []zone.Choice{again})
 	default:
 		found.Mend = "start a target, and then " + c.typeOnServer(f.Node, PinCommand(Describe(f), "NODE"))
 	}
@@ -97,7 +98,7 @@ func (c cluster) targetPorts(f ipam.PortForward) string {
 
 // candidates returns the running targets that may have replaced the target of f. Many projects have a service such as
 // web, so in other networks only the pinned machine counts, while that machine and the port's network exist.
-func (c cluster) candidates(f ipam.PortForward) []forwards.Choice {
+func (c cluster) candidates(f ipam.PortForward) []zone.Choice {
 	all := c.withPort(f).Select(f, "")
 	_, networkExists := c.state.Network(f.Network)
 	anyNodeCounts := !networkExists || f.PinVoid || c.ByName(f.Pin.Node).ID == ""
@@ -110,7 +111,7 @@ func (c cluster) candidates(f ipam.PortForward) []forwards.Choice {
 	slices.Sort(networks)
 	for _, f.Network = range slices.Compact(networks) {
 		for _, other := range c.withPort(f).Select(f, "") {
-			isListed := slices.ContainsFunc(all, func(listed forwards.Choice) bool { return listed.IsSame(other.PortTarget) })
+			isListed := slices.ContainsFunc(all, func(listed zone.Choice) bool { return listed.IsSame(other.NameOwner) })
 			if !isListed && (anyNodeCounts || other.Node == f.Pin.Node) {
 				all = append(all, other)
 			}
@@ -120,26 +121,26 @@ func (c cluster) candidates(f ipam.PortForward) []forwards.Choice {
 }
 
 // listChoices names the targets, each with its network unless that is the network of f.
-func listChoices(f ipam.PortForward, all []forwards.Choice) string {
+func listChoices(f ipam.PortForward, all []zone.Choice) string {
 	var names []string
-	for _, c := range all[:min(len(all), maxChoices)] {
+	for _, c := range all[:min(len(all), zone.MaxChoices)] {
 		name := c.String()
 		if c.Network != f.Network {
 			name += " in network " + c.Network
 		}
 		names = append(names, name)
 	}
-	if more := len(all) - maxChoices; more > 0 {
+	if more := len(all) - zone.MaxChoices; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(names, ", ")
 }
 
 // pinFixes offers, for each target, the command that pins f to it.
-func (c cluster) pinFixes(f ipam.PortForward, all []forwards.Choice) string {
+func (c cluster) pinFixes(f ipam.PortForward, all []zone.Choice) string {
 	var fixes []string
 	f.Masquerade = false
-	for _, choice := range all[:min(len(all), maxChoices)] {
+	for _, choice := range all[:min(len(all), zone.MaxChoices)] {
 		f.Network = choice.Network
 		target, command := choice.String(), PinCommand(Describe(f), choice.Selector)
 		if choice.External && forwards.NeedsMasquerade(f) {

@@ -27,7 +27,7 @@ func TestClosedPortNamesItsCause(t *testing.T) {
 		hidden  = "a private address in place of each visitor's"
 	)
 	edge := proxyPort(traefikOf("home", "edge"), false)
-	nas := proxyPort(ipam.PortTarget{Node: "home", Name: "traefik", External: true, Namespace: external.Namespace}, false)
+	nas := proxyPort(ipam.NameOwner{Node: "home", Name: "traefik", External: true, Namespace: external.Namespace}, false)
 	removeHome := ipam.RemoveNode{Node: nodeID("home")}
 	for _, tt := range []struct {
 		name                string

@@ -54,7 +54,7 @@ func isOfCtr(c directory.Container) bool {
 
 // findStartCommand returns the command that starts a stopped container of a port's target on this node. It returns "" if
 // it finds no such container.
-func findStartCommand(ctx context.Context, p *Parts, target ipam.PortTarget) string {
+func findStartCommand(ctx context.Context, p *Parts, target ipam.NameOwner) string {
 	// If one engine does not answer, the other may have the target.
 	now := p.Directory.Read(ctx, func(project, _ string) bool { return project == target.Project })
 	d := forwards.Directory{Machines: []forwards.Machine{{Name: target.Node}}}

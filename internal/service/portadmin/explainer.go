@@ -210,7 +210,7 @@ func addHint(f ipam.PortForward, selector string, hidesClients bool) string {
 	}
 	command := AddCommand(Describe(f))
 	if selector != "" {
-		command += pinFlag(selector)
+		command += zone.PinFlag(selector)
 	}
 	return advice + " `" + command + "` here"
 }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"al.essio.dev/pkg/shellescape"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/network/dns/zone"
@@ -15,22 +13,17 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// maxChoices is the maximum number of targets that a message names.
-const maxChoices = 4
-
 // PinCommand returns the `port add` that pins f to the target that a selector stands for. The command keeps the port's
 // allow-list.
 func PinCommand(f api.PortForward, selector string) string {
 	f.AllowFrom, f.Masquerade = "", false
-	return AddCommand(f) + pinFlag(selector)
+	return AddCommand(f) + zone.PinFlag(selector)
 }
-
-func pinFlag(selector string) string { return " --pin " + shellescape.Quote(selector) }
 
 // resolveName fills in the Target and the Network of f, given the values of --network and --pin. The stored port keeps
 // its network, unless --pin selects a target that runs only in other networks.
 func (c cluster) resolveName(f, stored ipam.PortForward, network, selector string) (_ ipam.PortForward, err error) {
-	selected := slices.DeleteFunc(slices.Clone(c.hosts), func(h zone.Host) bool { return !h.IsCalled(f.Target) || !c.Matches(selector, h) })
+	selected := slices.DeleteFunc(slices.Clone(c.hosts), func(h zone.Host) bool { return !h.IsCalled(f.Target) || !c.Owners().Matches(selector, &h) })
 	runsInStoredNetwork := slices.ContainsFunc(selected, func(h zone.Host) bool { return h.Network == stored.Network })
 	movesAway := selector != "" && len(selected) > 0 && !runsInStoredNetwork
 	_, storedNetworkExists := c.state.Network(stored.Network)
@@ -46,51 +39,40 @@ func (c cluster) resolveName(f, stored ipam.PortForward, network, selector strin
 
 // chooseTarget returns the target that a selector stands for, or the only running target of f's name if the selector is
 // empty. stored is the present pin of the port. The result has no Owner if the target does not run.
-func (c cluster) chooseTarget(f ipam.PortForward, stored ipam.PortTarget, selector string) (forwards.Choice, error) {
+func (c cluster) chooseTarget(f ipam.PortForward, stored ipam.NameOwner, selector string) (zone.Choice, error) {
 	d := c.withPort(f)
 	running, selected := d.Select(f, ""), d.Select(f, selector)
-	namesStoredPin := strings.EqualFold(selector, stored.Node) || strings.EqualFold(selector, forwards.QualifiedSelector(stored))
 	switch {
 	case len(selected) == 1:
 		return selected[0], nil
 	case len(selected) > 1 && selector == "":
-		return forwards.Choice{}, api.Errorf(api.CodeConflict, "%d unrelated targets are called %s in network %s", len(selected), f.Target, f.Network).
-			WithHint(selectorHint(selected))
+		return zone.Choice{}, api.Errorf(api.CodeConflict, "%d unrelated targets are called %s in network %s", len(selected), f.Target, f.Network).
+			WithHint(zone.SelectorHint(selected))
 	case len(selected) > 1:
-		return forwards.Choice{}, api.Errorf(api.CodeConflict, "--pin %s matches %d unrelated targets called %s", input.Quote(selector), len(selected), f.Target).
-			WithHint(selectorHint(selected))
+		return zone.Choice{}, api.Errorf(api.CodeConflict, "--pin %s matches %d unrelated targets called %s", input.Quote(selector), len(selected), f.Target).
+			WithHint(zone.SelectorHint(selected))
 	case selector == "":
 		const pinAhead = "start it first; or pin the port in advance, with --pin NODE/PROJECT for a compose service, or --pin NODE for a container"
-		return forwards.Choice{}, api.Errorf(api.CodeNotFound, "no running container is called %s in network %s", f.Target, f.Network).
+		return zone.Choice{}, api.Errorf(api.CodeNotFound, "no running container is called %s in network %s", f.Target, f.Network).
 			WithHint(input.Suggest(f.Target, targetNames(c.hosts), pinAhead))
-	case namesStoredPin: // A script may repeat the command while the target is stopped.
+	case zone.SelectorNames(selector, stored): // A script may repeat the command while the target is stopped.
 		stored.Namespace = cmp.Or(stored.Namespace, ipam.DefaultNamespace)
-		return forwards.Choice{PortTarget: stored}, nil
+		return zone.Choice{NameOwner: stored}, nil
 	case len(running) == 0:
-		return forwards.Choice{PortTarget: futureTarget(f.Target, selector)}, nil
+		return zone.Choice{NameOwner: futureTarget(f.Target, selector)}, nil
 	}
-	return forwards.Choice{}, api.Errorf(api.CodeNotFound, "--pin %s matches no running target called %s in network %s", input.Quote(selector), f.Target, f.Network).
-		WithHint("start that target first; or " + selectorHint(running))
+	return zone.Choice{}, api.Errorf(api.CodeNotFound, "--pin %s matches no running target called %s in network %s", input.Quote(selector), f.Target, f.Network).
+		WithHint("start that target first; or " + zone.SelectorHint(running))
 }
 
 // futureTarget returns the target with the given name that a selector stands for, if no such target runs. NODE/PROJECT
 // is that project's service, and NODE is a container.
-func futureTarget(name, selector string) ipam.PortTarget {
+func futureTarget(name, selector string) ipam.NameOwner {
 	node, projectName, _ := strings.Cut(strings.ToLower(selector), "/")
 	if projectName == "" {
-		return ipam.PortTarget{Node: node, Name: name, Namespace: ipam.DefaultNamespace}
+		return ipam.NameOwner{Node: node, Name: name, Namespace: ipam.DefaultNamespace}
 	}
-	return ipam.PortTarget{Node: node, Project: projectName, Service: name, Namespace: ipam.DefaultNamespace}
-}
-
-// selectorHint names the flag that selects each target. It has no whole command, because the user may have typed further
-// flags, such as --allow-from.
-func selectorHint(choices []forwards.Choice) string {
-	var fixes []string
-	for _, c := range choices[:min(len(choices), maxChoices)] {
-		fixes = append(fixes, "for "+c.String()+", use"+pinFlag(c.Selector))
-	}
-	return strings.Join(fixes, "; or ")
+	return ipam.NameOwner{Node: node, Project: projectName, Service: name, Namespace: ipam.DefaultNamespace}
 }
 
 // FetchReports implements forwards.FetchReports.
