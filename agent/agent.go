@@ -75,6 +75,9 @@ type Config struct {
 	// ClientCNI reports whether the client that makes a container will give it a network
 	// by CNI, though its record does not say so. nil: no client does.
 	ClientCNI func(events.Key) bool
+	// StoreHostname writes the host name that the agent gives a container into that container's spec; see
+	// events.Client.StoreHostname. If it is nil, a task that starts without the agent has the machine's name.
+	StoreHostname func(ctx context.Context, key events.Key, created time.Time, name string) error
 	// Barred returns why the agent may make no new endpoint now, nil when it may. Existing
 	// endpoints stay, and the agent adopts them after a restart. nil: never barred. Calls are
 	// concurrent.

@@ -114,7 +114,7 @@ func (in *inspector) update(c *events.Container, seen time.Time) {
 	found, list := in.evaluate(c)
 	in.notePID(c, seen)
 	in.notePause(c.Task)
-	in.c.hostname, in.c.newUTS, in.c.choice = c.Hostname, c.NewUTS, chosen(c)
+	in.c.hostname, in.c.storedHostname, in.c.newUTS, in.c.choice = c.Hostname, c.StoredHostname, c.NewUTS, chosen(c)
 	in.c.choice.Stray = in.hideIfStray(c, list)
 	in.c.identity = labels.Identity(c, labels.Trust{Prior: in.c.initial.prior})
 	in.c.restart.inspected(c)

@@ -3,10 +3,12 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
@@ -67,5 +69,75 @@ func TestTaskGetsHostname(t *testing.T) {
 		f.isLate = true
 		f.mu.Unlock()
 		want(b.running("late", networked, ownUTS), "", "", "late", "machine")
+	})
+}
+
+// fakeSpecs stores host names in the records of a fakeContainerd, which reports each write by an event.
+type fakeSpecs struct {
+	c      *fakeContainerd
+	err    error // guarded by c.mu, as is writes
+	writes int
+}
+
+func (f *fakeSpecs) store(_ context.Context, key events.Key, _ time.Time, name string) error {
+	f.c.mu.Lock()
+	x, err := f.c.all[key], f.err
+	if err == nil {
+		x.StoredHostname = name
+		f.writes++
+	}
+	f.c.mu.Unlock()
+	if err == nil {
+		f.c.tell(events.Hint{Key: key, Topic: events.ContainerUpdate})
+	}
+	return err
+}
+
+func (f *fakeSpecs) fail(err error) {
+	f.c.mu.Lock()
+	defer f.c.mu.Unlock()
+	f.err = err
+}
+
+func TestHostnameIsStoredInSpec(t *testing.T) {
+	t.Parallel()
+	withAgent(t, func(b *bed) {
+		specs := &fakeSpecs{c: b.c}
+		b.a.cfg.NameFiles = &fakeUTS{hostname: map[int]string{}, mounted: map[int]Named{}}
+		b.a.cfg.StoreHostname = specs.store
+		ownUTS := func(x *fakeContainer) { x.NewUTS = true }
+		want := func(x *fakeContainer, stored string, writes int) {
+			t.Helper()
+			b.wait(2 * storeHostnameRetry)
+			b.c.mu.Lock()
+			defer b.c.mu.Unlock()
+			if x.StoredHostname != stored || specs.writes != writes {
+				t.Errorf("%s has the host name %q after %d writes, want %q after %d", x.ID, x.StoredHostname, specs.writes, stored, writes)
+			}
+			specs.writes = 0
+		}
+		mq := b.running("mq", networked, ownUTS)
+		want(mq, "mq", 1)
+		joinsMQ := func(x *fakeContainer) { x.ns, x.NetNS = mq.proc.ns, events.NetNSPath }
+		want(b.running("guest", networked, ownUTS, joinsMQ), "mq", 1)
+		want(b.running("shares-uts", networked), "", 0)
+		want(b.running("chosen", networked, ownUTS, func(x *fakeContainer) { x.Hostname = "box" }), "", 0)
+		want(b.running("unlabelled", nil, ownUTS), "", 0)
+
+		stopped := b.c.create(key("stopped"), networked, ownUTS)
+		want(stopped, "stopped", 1)
+		b.c.update(stopped, with(labels.Hostname, "first"))
+		b.wait(storeHostnameDelay / 2)
+		b.c.update(stopped, with(labels.Hostname, "second"))
+		want(stopped, "second", 2)
+		b.c.update(stopped, with(labels.Hostname, "not a name"))
+		want(stopped, "second", 0)
+		specs.fail(errors.New("containerd is busy"))
+		b.c.update(stopped, with(labels.Hostname, "third"))
+		want(stopped, "second", 0)
+		specs.fail(nil)
+		want(stopped, "third", 1)
+		b.c.update(stopped, nil)
+		want(stopped, "", 1)
 	})
 }

@@ -68,6 +68,7 @@ func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 	p.watchGuest(ctx, rec)
 	if p.inspector.fresh {
 		(&restarter{a, p.c}).update(ctx)
+		p.files.storeHostname(ctx, rec)
 	}
 	return err != nil || p.files.timedOut
 }

@@ -71,7 +71,8 @@ type container struct {
 	absent         time.Time // when the container was first seen to be gone
 	deleted        bool      // its delete event was seen since it was last seen present
 	reinspecting   bool      // the last pass ended in errInspectAgain
-	hostname       string    // the spec's
+	hostname       string    // the spec's, unless the agent has stored it there
+	storedHostname string    // the one that the agent has stored in the spec
 	newUTS         bool      // the spec gives each task a UTS namespace of its own
 	taskHostname   taskHostname
 	identity       string // see labels.Identity
@@ -108,6 +109,8 @@ type containerShared struct {
 	evaluated  *evaluation            // nil: not inspected yet
 	repairs    *rate.Limiter          // of link repairs; nil before the first
 	unplaced   bool                   // its compose service was not recorded for this node at the last inspection
+
+	storesHostname bool // a goroutine writes the host name into the spec; it clears this field
 }
 
 // record is the lease and the endpoint of one owner, that is of one interface of a container.

@@ -110,8 +110,9 @@ type Container struct {
 	ImageLimit string
 	// Annotations are the OCI annotations of the spec.
 	Annotations map[string]string
-	// Hostname is the spec's.
-	Hostname string
+	// Hostname is the spec's host name, if the user or the engine has set it. StoredHostname is the spec's host name, if
+	// Client.StoreHostname has set it.
+	Hostname, StoredHostname string
 	// NewUTS is true if the runtime creates a UTS namespace for the task, and false if the task shares one.
 	NewUTS bool
 	// UserRoot: the root is no snapshot of containerd's (--rootfs), or that is not known.

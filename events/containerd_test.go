@@ -181,6 +181,7 @@ func TestContainerdLook(t *testing.T) {
 			{ID: "several", Image: several.Name},
 			{ID: "host", HostNet: true},
 			{ID: "path", NetNSPath: ns},
+			{ID: "named", Flags: []string{"--hostname", "chosen"}},
 			{ID: "bare", RootFS: rootfs},
 			{ID: "cni", Labels: map[string]string{nerdctlstate.Networks: `["bridge"]`}},
 		} {
@@ -205,6 +206,7 @@ func TestContainerdLook(t *testing.T) {
 			!plain.HasImage || !plain.ImageKnown || len(plain.ImageLabels) != 0 || plain.NetNS != NetNSNew || plain.CNI || plain.Task != nil {
 			t.Errorf("plain: %+v", plain)
 		}
+		checkStoreHostname(t, c, look)
 		// ctr has merged the image's labels into the container's; the image shows which.
 		br := look("brings")
 		want := map[string]string{"stellar.io/network": "true", "other": "x"}
@@ -266,6 +268,27 @@ func pinNetNS(t *testing.T) string {
 
 // containerd dies and comes back: the outage is reported, the listing is
 // complete again, tasks have lived on.
+func checkStoreHostname(t *testing.T, c *Client, look func(id string) Container) {
+	t.Helper()
+	plain, named := look("plain"), look("named")
+	for _, name := range []string{"first", "second", ""} {
+		must(t, c.StoreHostname(t.Context(), plain.Key, plain.Created, name))
+		if got := look("plain"); got.StoredHostname != name || got.Hostname != "" {
+			t.Errorf("after storing %q, the host name is %q, and the stored one %q", name, got.Hostname, got.StoredHostname)
+		}
+	}
+	must(t, c.StoreHostname(t.Context(), plain.Key, plain.Created.Add(-time.Second), "earlier-container"))
+	must(t, c.StoreHostname(t.Context(), named.Key, named.Created, "given"))
+	must(t, c.StoreHostname(t.Context(), Key{"default", "removed"}, plain.Created, "given"))
+	for _, want := range []Container{plain, named} {
+		got := look(want.ID)
+		got.Updated = want.Updated
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s has changed (-want +got):\n%s", want.ID, diff)
+		}
+	}
+}
+
 func TestContainerdRestart(t *testing.T) {
 	eachContainerd(t, func(t *testing.T, ctrd *testx.Containerd) {
 		c, r := watch(t, patient(ctrd.Address))

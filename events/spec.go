@@ -62,6 +62,9 @@ func (c *Container) readSpec(stored typeurl.Any) error {
 		return fmt.Errorf("spec %q: %w", stored.GetTypeUrl(), err)
 	}
 	c.Hostname, c.Annotations = s.Hostname, s.Annotations
+	if s.Hostname == s.Annotations[storedHostnameAnnotation] {
+		c.Hostname, c.StoredHostname = "", s.Hostname
+	}
 	c.UserRoot = c.UserRoot || filepath.IsAbs(s.Root.Path) // a snapshot's is "rootfs", in the bundle
 	for _, m := range s.Mounts {
 		if m.keepsData() {

@@ -161,6 +161,7 @@ func (n *Node) newAgent(ctx context.Context, g *errgroup.Group, p *parts) *agent
 		Hold:             holdOf(p.Hold),
 		NameFiles:        n.nameFiles(ctx, g, p),
 		PendingDels:      pendingdel.Beside(c.SocketPath()),
+		StoreHostname:    p.Containerd.StoreHostname,
 		ClientCNI:        events.CtrCNI,
 		Barred:           p.Removed,
 		Exits:            p.Exits,
