@@ -246,6 +246,7 @@ func TestClusterRollingUpgrade(t *testing.T) {
 	checkNetworks()
 	checkProject()
 	checkPins()
+	nodes[0].awaitRecordPin("*.home.example.com")
 	nodes[0].cli("port", "add", "2222", eps[1].Container, "--allow-from", "private")
 	sameState(t, nodes)
 

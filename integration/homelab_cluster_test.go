@@ -130,15 +130,13 @@ func (h *fullHomelab) addAttic() {
 }
 
 // addWildcardRecord leads all names of the domain to the public Traefik, in place of the record of the laptop's guide.
-// Two containers are called traefik by now, so the record needs an alias as its target. The wildcard also covers
+// Two containers are called traefik by now, so the record needs --pin. The wildcard also covers
 // the mail server's public name.
 func (h *fullHomelab) addWildcardRecord() {
 	need.Programs(h.t, "dnsmasq")
 	h.home.background(h.reader.lan.Outside, "dnsmasq", "-kRh", "--conf-file=", "--pid-file=", "--user=", "--group=", "--bind-interfaces",
 		"--listen-address="+hostResolver, "--local=/#/", "--host-record="+mailServerName+","+mailServerAddress)
-	h.home.addToProject("traefik", "services: {traefik: {labels: {stellar.io/aliases: traefik-home}}}")
-	h.home.types("cd ~/traefik && docker compose up -d")
-	h.server.types("stellar dns set '*.example.com' traefik-home.proxy", "stellar dns rm photos.example.com")
+	h.server.types("stellar dns set '*.example.com' traefik.proxy --pin "+h.home.name+"/traefik", "stellar dns rm photos.example.com")
 }
 
 // splitCodeProject starts git at home and its runner in the attic, and forwards a port to git for one client.

@@ -238,6 +238,9 @@ func TestServices(t *testing.T) {
 	checkJobsAreKnown(asks, b)
 	checkPausedReplica(asks, b)
 	checkNamespaces(a, b)
+	checkSRVTargetFollowsMember(asks, b)
+	checkRecordPins(asks, a, b)
+	checkHostnameWithoutAgent(b)
 }
 
 // checkHTTPProbeAndNamedPorts starts a container on b, and asks for its names on a.

@@ -21,7 +21,6 @@ func photosPin(t *testing.T, s *State) RecordPin {
 func TestPinRecord(t *testing.T) {
 	t.Parallel()
 	s := cluster(t, 3)
-	unchanged(t, s, pinPhotos(blogOn(2)))
 	first := PinRecord{Name: photos, Target: proxyTarget, To: blogOn(2)}
 	ok(t, s, setPhotos(proxyTarget), first)
 	unchanged(t, s, setPhotos(proxyTarget))
@@ -33,6 +32,7 @@ func TestPinRecord(t *testing.T) {
 
 	ok(t, s, pinPhotos(blogOn(3)))
 	unchanged(t, s, first)
+	unchanged(t, s, PinRecord{Name: "missing", Target: proxyTarget, To: blogOn(1), Chosen: true})
 	unchanged(t, s, PinRecord{Name: photos, Target: "other", To: blogOn(1), Chosen: true})
 	equal(t, "the operator's pin after late commands", photosPin(t, s), RecordPin{Owner: blogOn(3)})
 

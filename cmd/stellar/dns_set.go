@@ -15,23 +15,35 @@ import (
 )
 
 func (a *app) dnsSetCommand() *cobra.Command {
+	var pin string
 	cmd := &cobra.Command{
 		Use: "set NAME ADDRESS...|NAME", Short: "Create or replace a static DNS record", Args: cobra.MinimumNArgs(2),
 		Long: "Containers on all nodes can then resolve NAME or NAME.stellar.internal. The record points\n" +
 			"to IPv4 or IPv6 addresses, or to one other name. A container with the same name in the\n" +
 			"client's network takes precedence.\n\n" +
+			"A record that points to a container or a service is pinned to it, and never leads to\n" +
+			"another one of that name. If that target does not run, repeating the command pins the\n" +
+			"record to the one that does.\n\n" +
 			"NAME may lie under your own domain, and may be a wildcard. Laptops, phones and the\n" +
 			"containers that reach the target then get the record in place of the public address. Other\n" +
 			"types of records, such as MX and TXT, stay public. If the last label of NAME is a network,\n" +
 			"NAME is a name in that network.",
 		Example: "  stellar dns set printer 192.168.1.7\n" +
 			"  stellar dns set db.default orders-db.default.stellar.internal\n" +
+			"  stellar dns set orders db.default --pin home/shop\n" +
 			"  stellar dns set '*.home.example.com' traefik.proxy",
 	}
-	return a.call(cmd, callTimeout, a.setRecord)
+	cmd.Flags().StringVar(&pin, "pin", "", "pin the record to the target at NODE, NODE/PROJECT or NODE/NAME")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+		selector, err := pinSelector(cmd, pin)
+		if err != nil {
+			return err
+		}
+		return a.setRecord(ctx, cl, args, selector, stdout, stderr)
+	})
 }
 
-func (a *app) setRecord(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+func (a *app) setRecord(ctx context.Context, cl *client.Client, args []string, pin string, stdout, stderr io.Writer) error {
 	if zone.MayBePublic(args[0]) {
 		args[1] = a.withStellarNetwork(ctx, args[1])
 	}
@@ -40,7 +52,7 @@ func (a *app) setRecord(ctx context.Context, cl *client.Client, args []string, s
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}
 	earlier := readEarlierSettings(ctx, cl)
-	settings, err := cl.ChangeSetting(ctx, api.Setting{Key: api.SettingName + args[0], Value: strings.Join(args[1:], " ")})
+	settings, err := cl.ChangeSetting(ctx, api.Setting{Key: api.SettingName + args[0], Value: strings.Join(args[1:], " "), Pin: pin})
 	if err != nil {
 		return err
 	}
@@ -56,8 +68,12 @@ func (a *app) setRecord(ctx context.Context, cl *client.Client, args []string, s
 		explainRecord(ctx, cl, records[0], settings, stderr)
 	}
 	for _, s := range settings {
-		if s.Key == api.SettingName+records[0].PublicName() && s.Warning != nil {
+		switch {
+		case s.Key != api.SettingName+records[0].PublicName():
+		case s.Warning != nil:
 			a.printProblems(stderr, []api.CheckFinding{*s.Warning})
+		case s.Owner.Node != "":
+			fmt.Fprintf(stderr, "The record is pinned to %s.\n", s.Owner)
 		}
 	}
 	return nil

@@ -56,10 +56,11 @@ func (a *app) portAddCommand() *cobra.Command {
 	addAllowFromFlag(cmd, &spec.AllowFrom, "clients outside the cluster that may connect: none, private, any or PREFIX,...; replaces the current list")
 	cmd.Flags().BoolVar(&spec.DryRun, "dry-run", false, "only check the port, and say what it would make public")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
-		spec.Port, spec.Target, spec.Pin = args[0], args[1], strings.TrimSpace(spec.Pin)
-		if cmd.Flags().Changed("pin") && spec.Pin == "" {
-			return api.Errorf(api.CodeInvalid, "--pin is empty").WithHint("name the node on which the target runs; `stellar node ls` lists the nodes")
+		selector, err := pinSelector(cmd, spec.Pin)
+		if err != nil {
+			return err
 		}
+		spec.Port, spec.Target, spec.Pin = args[0], args[1], selector
 		if cmd.Flags().Changed("masquerade") {
 			spec.Masquerade = masquerade
 		}
@@ -193,4 +194,14 @@ func (a *app) portRmCommand() *cobra.Command {
 		a.warnOfPort(stderr, "", f.Warning)
 		return printObject(a, stdout, "PortForward", f, f.Listen(), []field{{"Removed", f.Listen()}, {"Node", f.Node}, {"Target", f.Destination()}})
 	})
+}
+
+// pinSelector returns the value of the flag --pin without surrounding spaces. It refuses a flag that is set, but empty.
+func pinSelector(cmd *cobra.Command, typed string) (string, error) {
+	selector := strings.TrimSpace(typed)
+	if cmd.Flags().Changed("pin") && selector == "" {
+		return "", api.Errorf(api.CodeInvalid, "--pin is empty").
+			WithHint("name the node on which the target runs; `stellar node ls` lists the nodes")
+	}
+	return selector, nil
 }

@@ -84,5 +84,5 @@ func isSameSetting(earlier, now []api.Setting, key string) bool {
 	if i < 0 || j < 0 {
 		return false
 	}
-	return earlier[i].Value == now[j].Value && earlier[i].Override == now[j].Override
+	return earlier[i].Value == now[j].Value && earlier[i].Override == now[j].Override && earlier[i].Owner == now[j].Owner
 }

@@ -174,10 +174,11 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	f, err := collect(ctx, b.cfg, g)
 	f.Probes, f.NameConflicts = <-results, b.nameConflicts()
 	f.PortForwards, f.ExitReport = <-ports, b.checkExits(ctx, p)
-	f.Overrides, f.RecordWarnings = b.overrides(p), b.recordWarnings(p)
+	records := b.recordReport(p)
+	f.RecordWarnings = records.Warnings
 	f.Unsent, f.FormerNodes = probes.unsent, b.formerNodes(ctx, p)
 	r := report(f)
-	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p), check.OverrideNotes(f.Overrides))
+	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p), records.Notes)
 	return r, err
 }
 

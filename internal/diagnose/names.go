@@ -5,11 +5,9 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
-	"stellar.io/stellar/internal/service/settings"
 	"stellar.io/stellar/ipam"
 )
 
@@ -33,16 +31,6 @@ func (b *Backend) nameConflicts() (out []check.NameConflict) {
 		out = append(out, check.NameConflict(c))
 	}
 	return out
-}
-
-// recordWarnings returns the findings about records whose targets have namesakes. Each fix names a server even on a server,
-// so that the reports of all nodes merge into one.
-func (b *Backend) recordWarnings(p *parts) (found []cause.Finding) {
-	if b.cfg.DNS.Enabled {
-		local := p.LocalNames()
-		p.View(func(s *ipam.State) { found = settings.RecordWarnings(s, b.id.ID, local, serverFor(s, "")) })
-	}
-	return found
 }
 
 // namesakeNotes returns the notes about names that several machines use in this node's connected networks.

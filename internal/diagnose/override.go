@@ -1,8 +1,8 @@
 package diagnose
 
 import (
-	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/service/settings"
 	"stellar.io/stellar/ipam"
 )
 
@@ -19,19 +19,11 @@ func (p *parts) overrideTarget(d directory, typed string) (target string) {
 	return target
 }
 
-// overrides returns the state of each DNS override in the cluster. It returns nil if Stellar's DNS is switched off.
-func (b *Backend) overrides(p *parts) (out []check.Override) {
-	if !b.cfg.DNS.Enabled {
-		return nil
+// recordReport returns the warnings and notes about the cluster's DNS records. Each fix names a server even on a server, so
+// that the reports of all nodes merge into one.
+func (b *Backend) recordReport(p *parts) (report settings.RecordReport) {
+	if b.cfg.DNS.Enabled {
+		p.View(func(s *ipam.State) { report = settings.EvaluateRecords(s, serverFor(s, "")) })
 	}
-	p.View(func(s *ipam.State) {
-		for _, e := range zone.OverrideEntries(s) {
-			o := check.Override{Name: e.Name, Target: e.Value, TargetMissing: e.State == zone.StateNoTarget}
-			if e.State == zone.StateNetworkName {
-				o.Network = zone.LastLabel(e.Name)
-			}
-			out = append(out, o)
-		}
-	})
-	return out
+	return report
 }

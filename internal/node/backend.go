@@ -101,8 +101,8 @@ func (n *Node) newBackends() backends {
 		recoveryAdmin: recovery.Admin{Ready: member},
 		settingBackend: settings.Backend{
 			Ready: of(n, func(p *parts) settings.Cluster { return p.Member }), RefuseUsed: refuseUsedIPv6,
-			Await: func(ctx context.Context, index uint64) { n.networkBackend.Await(ctx, index) },
-			ID:    n.id.ID, LocalNames: n.observedNames,
+			Await:   func(ctx context.Context, index uint64) { n.networkBackend.Await(ctx, index) },
+			CatchUp: n.catchUp,
 		},
 		routeAdmin:      routes.Admin{Ready: n.routeManager},
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, ready),
@@ -266,11 +266,11 @@ func (n *Node) awaitParts(ctx context.Context) error {
 	}
 }
 
-// observedNames returns the names of this node's containers, or nil while they are unknown.
-func (n *Node) observedNames() *zone.Local {
+// catchUp waits until this node has applied all committed entries.
+func (n *Node) catchUp(ctx context.Context) error {
 	p, err := n.ready()
 	if err != nil {
-		return nil
+		return err
 	}
-	return p.LocalNames()
+	return membership.Outcome(p.Store.LinearizableRead(ctx))
 }

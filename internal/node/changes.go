@@ -34,12 +34,14 @@ func (p *parts) clusterChanged() {
 	p.Routes.Changed()
 	p.clients.Changed()
 	p.services.Changed()
+	p.records.Changed()
 }
 
 // hostsChanged is called when a container of any node has come or gone, or its names, readiness or machine have changed.
 func (p *parts) hostsChanged() {
 	p.Forwards.TargetsChanged()
 	p.services.Changed()
+	p.records.Changed()
 }
 
 // agentChanged implements agent.Config.OnChange.

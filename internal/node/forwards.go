@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -12,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/internal/service/publicports"
+	"stellar.io/stellar/internal/service/settings"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -58,5 +60,13 @@ func (n *Node) runForwards(ctx context.Context, p *parts) error {
 		Reports: func(ctx context.Context, node ipam.NodeID) (map[ipam.ListenPort]forwards.Report, error) {
 			return portadmin.FetchReports(ctx, portParts(p), node)
 		},
+	})
+}
+
+// runRecordPins maintains the pins of the DNS records until ctx ends.
+func (n *Node) runRecordPins(ctx context.Context, p *parts) error {
+	return p.records.Run(ctx, settings.PinSources{
+		Cluster: p.Member, Self: n.id.ID, Leads: p.Leads, VoidsPin: p.External.VoidsPin,
+		IsDead: func(node ipam.NodeID) bool { return n.peers().Of(node).State == monitor.Dead },
 	})
 }

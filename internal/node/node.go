@@ -36,6 +36,7 @@ import (
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/internal/service/clients"
 	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/service/settings"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -100,6 +101,7 @@ type parts struct {
 	clients  *clients.Backend
 	catalog  *catalog.Keeper
 	services *inventory.Watcher
+	records  *settings.RecordPinner
 	joins    *joinClock
 
 	relays *feeder.RelayKeeper

@@ -4,12 +4,12 @@ import (
 	"context"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -124,7 +124,11 @@ func (p *parts) applied(deltas []ipam.Delta) {
 			changed = true
 			p.log.Debug("subnet changed", "subnet", d.Subnet.Prefix, "state", d.Subnet.State, "node", d.Subnet.Node.Short())
 		case ipam.ClusterPut:
-			changed = changed || !strings.HasPrefix(d.Setting, ipam.SettingName)
+			if _, isRecord := zone.RecordOfSetting(d.Setting); isRecord {
+				p.records.Changed()
+			} else {
+				changed = true
+			}
 		case ipam.NodePut:
 			changed = true
 			p.joins.observe(d.Node)

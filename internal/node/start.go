@@ -20,6 +20,7 @@ import (
 	"stellar.io/stellar/internal/observe/metrics"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/internal/service/settings"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -82,6 +83,7 @@ func (n *Node) openStore(ctx context.Context, g *errgroup.Group) (p *parts, err 
 	c := n.opts.Config
 	p = &parts{Parts: service.Parts{DNS: c.DNS.Enabled, Exits: n.exits}, log: n.log, clients: n.clientBackend, catalog: n.catalog, joins: &n.joins}
 	p.Forwards = forwards.New(n.id.ID, filepath.Join(c.DataDir, forwards.File), membership.BootID(), n.log)
+	p.records = settings.NewRecordPinner(n.log)
 	p.services, p.Hosts = inventory.NewWatcher(n.id.Name, &p.Parts), p.hosts
 	if p.Member, err = n.local.Open(ctx, p.applied); err != nil {
 		return nil, err
@@ -250,6 +252,7 @@ func (n *Node) runContainers(ctx context.Context, g *errgroup.Group, p *parts) {
 	n.runHold(ctx, g, p)
 	g.Go(func() error { return p.Agent.Run(ctx) })
 	g.Go(func() error { return p.External.Run(ctx) })
+	g.Go(func() error { return n.runRecordPins(ctx, p) })
 	g.Go(func() error { return p.offers.Load().Run(ctx) })
 	g.Go(func() error { return p.Directory.Run(ctx) })
 	g.Go(func() error { return p.services.Run(ctx) })

@@ -51,7 +51,6 @@ func Judge(f Facts) []api.CheckFinding {
 	j.ipv6()
 	j.upstreams()
 	j.nameConflicts()
-	j.suspendedOverrides()
 	j.ambiguousRecords()
 	j.machine()
 	j.daemons()

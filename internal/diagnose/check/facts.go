@@ -89,8 +89,7 @@ type Facts struct {
 	Upstreams []Upstream // of the DNS server; Collect leaves them to its caller
 
 	NameConflicts []NameConflict // of the whole cluster; Collect leaves them to its caller
-	Overrides     []Override
-	// RecordWarnings describe the DNS records whose targets have namesakes.
+	// RecordWarnings describe the DNS records that do not lead where they should.
 	RecordWarnings []cause.Finding
 	// FormerNodes describe the removed nodes that still have leases for this machine's containers.
 	FormerNodes []cause.Finding

@@ -9,8 +9,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -70,7 +72,15 @@ func (c *testCluster) start(network, name string, host byte) {
 	c.must(bind, ipam.MarkLease{Fence: bind.Fence, Addr: bind.Addr, Owner: owner, State: ipam.Attached})
 }
 
-func (c *testCluster) set(name, value string) error { return setRecord(c.t.Context(), c, name, value) }
+func (c *testCluster) backend() Backend {
+	return Backend{Ready: func() (Cluster, error) { return c, nil }, CatchUp: func(context.Context) error { return nil }}
+}
+
+func (c *testCluster) set(name, value string) error { return c.setPinned(name, value, "") }
+
+func (c *testCluster) setPinned(name, value, selector string) error {
+	return c.backend().ChangeSetting(c.t.Context(), api.Setting{Key: api.SettingName + name, Value: value, Pin: selector})
+}
 
 func TestSetRecord(t *testing.T) {
 	t.Parallel()
@@ -94,7 +104,7 @@ func TestSetRecord(t *testing.T) {
 		if err := c.set(tt.name, tt.value); err != nil {
 			t.Errorf("%s: %v", tt.name, err)
 		}
-		if diff := cmp.Diff([]api.Setting{tt.want}, recordSettings(c.state)); diff != "" {
+		if diff := cmp.Diff([]api.Setting{tt.want}, recordSettings(c.state), cmpopts.IgnoreFields(api.Setting{}, "Owner")); diff != "" {
 			t.Errorf("%s %s (-want +got):\n%s", tt.name, tt.value, diff)
 		}
 		if err := c.set(tt.name, ""); err != nil || len(recordSettings(c.state)) > 0 {
@@ -141,23 +151,19 @@ func TestOverrideDiagnosis(t *testing.T) {
 	c := newTestCluster(t)
 	for name, value := range map[string]string{
 		"*.example.com": "traefik", "a.example.com": "192.0.2.7 192.0.2.8", "b.example.com": "stopped.proxy", "c.example.com": "a.example.com",
-		"d.example.com": "home.node", "a.example.dev": "db",
+		"d.example.com": "home.node", "a.example.dev": "db", "db.dev": "192.0.2.7", "e.example.com": "10-64-0-9.default",
 	} {
 		if err := c.set(name, value); err != nil {
 			t.Fatal(err)
 		}
 	}
 	c.must(ipam.CreateNetwork{Name: "dev", Prefix: netip.MustParsePrefix("172.30.0.0/20"), SubnetBits: 24, Namespaces: "*"})
-	var got []string
-	for _, e := range zone.OverrideEntries(c.state) {
-		got = append(got, e.Name+": "+e.State)
+	report := EvaluateRecords(c.state, "")
+	if w := report.Warnings; len(w) != 1 || w[0].Code != cause.NameShadowed || w[0].Subject != "a.example.dev" {
+		t.Errorf("got the warnings %v, want one for the suspended override", w)
 	}
-	want := []string{
-		"*.example.com: answered", "a.example.com: answered", "a.example.dev: " + zone.StateNetworkName,
-		"b.example.com: " + zone.StateNoTarget, "c.example.com: answered", "d.example.com: answered",
-	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
+	if notes := report.Notes; len(notes) != 1 || !strings.HasPrefix(notes[0], "b.example.com has no address") {
+		t.Errorf("got the notes %q, want one for the missing target", notes)
 	}
 	for typed, want := range map[string]string{
 		"X.example.com.": "traefik.proxy.stellar.internal", "c.example.com": "192.0.2.7", "a.example.dev": "a.example.dev", "db": "db", "": "",

@@ -13,7 +13,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/hint"
-	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -30,9 +29,8 @@ type Backend struct {
 	RefuseUsed func(netip.Prefix) error
 	// Await waits briefly for the nodes to apply the state at the given log index.
 	Await func(ctx context.Context, index uint64)
-	// ID identifies this node, and LocalNames returns the names of its containers, or nil while they are unknown.
-	ID         ipam.NodeID
-	LocalNames func() *zone.Local
+	// CatchUp waits until this node has applied all committed entries.
+	CatchUp func(ctx context.Context) error
 }
 
 var _ server.Settings = Backend{}
@@ -45,13 +43,12 @@ func (a Backend) Settings(context.Context) ([]api.Setting, error) {
 	}
 	var encrypt, relay string
 	var ipv6, named, routers []api.Setting
-	local := a.LocalNames()
 	n.View(func(s *ipam.State) {
 		encrypt = encryptInForce(s)
 		m, _ := s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
 		relay = m.Name
 		ipv6, routers, named = ipv6Settings(s), routerSettings(s), recordSettings(s)
-		addWarnings(named, RecordWarnings(s, a.ID, local, ""))
+		addWarnings(named, EvaluateRecords(s, "").Warnings)
 	})
 	return slices.Concat([]api.Setting{{Key: ipam.SettingEncrypt, Value: encrypt}, {Key: ipam.SettingRelay, Value: relay}}, ipv6, routers, named), nil
 }
@@ -63,7 +60,7 @@ func (a Backend) ChangeSetting(ctx context.Context, s api.Setting) error {
 		return err
 	}
 	if name, ok := strings.CutPrefix(s.Key, api.SettingName); ok {
-		return setRecord(ctx, n, name, s.Value)
+		return a.setRecord(ctx, n, name, s)
 	}
 	if id, ok := strings.CutPrefix(s.Key, api.SettingRouter); ok {
 		return setRouter(ctx, n, ipam.NodeID(id), s.Value)

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -148,10 +147,8 @@ func (f *Feeder) Applied(deltas []ipam.Delta) {
 				c.subnet(d.Subnet.SubnetKey)
 				c.rest = c.rest || d.Subnet.Network == ipam.DefaultNetwork // see Machine.Overlay
 			case ipam.ClusterPut:
-				if key, ok := strings.CutPrefix(d.Setting, ipam.SettingName); ok {
-					c.record(key)
-				} else if key, ok := strings.CutPrefix(d.Setting, ipam.SettingOverride); ok {
-					c.record(key)
+				if name, ok := zone.RecordOfSetting(d.Setting); ok {
+					c.record(name)
 				} else {
 					c.rest = true
 				}

@@ -74,28 +74,3 @@ func OverrideTarget(s *ipam.State, typed string) string {
 	}
 	return typed
 }
-
-// OverrideEntries returns one entry for each override of the state, sorted by name.
-func OverrideEntries(s *ipam.State) (entries []Entry) {
-	records := RecordsOf(s)
-	overrides := slices.DeleteFunc(slices.Clone(records), func(r Record) bool { return !r.Override })
-	if len(overrides) == 0 {
-		return nil
-	}
-	u := Update{Hosts: InventoryOf(s, "", nil).hosts, Records: records}
-	cluster, _ := s.Cluster() // A state with records has a cluster.
-	for _, n := range cluster.Networks {
-		u.Networks = append(u.Networks, Network{Name: n.Name, Prefix: n.Prefix})
-	}
-	for n := range s.Nodes() {
-		if m, ok := MachineOf(n); ok {
-			u.Machines = append(u.Machines, m)
-		}
-	}
-	z := NewZone() // No other goroutine has z, so it needs no lock.
-	z.Apply(u)
-	for _, r := range slices.CompactFunc(overrides, func(a, b Record) bool { return a.Name == b.Name }) {
-		entries = append(entries, z.overrideEntry(r))
-	}
-	return entries
-}

@@ -21,6 +21,10 @@ type Record struct {
 	// Override is true if the record also answers for Name without Domain; see override.go. Servers of earlier releases
 	// ignore the field.
 	Override bool `json:"override,omitempty"`
+	// Pin is the only owner to which Target may lead, and is zero for a record without a pin; see record_pin.go. Its node's
+	// name is in lower case, as in Machine. With PinVoid, the record has no address.
+	Pin     ipam.NameOwner `json:"pin,omitzero"`
+	PinVoid bool           `json:"pinVoid,omitempty"`
 }
 
 // PublicName returns the record's name without Domain and without the last dot.
@@ -41,10 +45,22 @@ func RecordsOf(s *ipam.State) []Record {
 // RecordsNamed returns the records that the state has under one name. An invalid value gives no records.
 func RecordsNamed(s *ipam.State, name string) []Record {
 	records, _ := ParseRecord(name, strings.Fields(s.Setting(ipam.SettingName+name)))
+	pin := s.RecordPin(name)
+	pin.Owner.Node = strings.ToLower(pin.Owner.Node)
 	for i := range records {
-		records[i].Override = s.Overrides(name)
+		records[i].Override, records[i].Pin, records[i].PinVoid = s.Overrides(name), pin.Owner, pin.Void
 	}
 	return records
+}
+
+// RecordOfSetting returns the name of the record to which a setting belongs. It returns false for any other setting.
+func RecordOfSetting(key string) (name string, ok bool) {
+	for _, prefix := range [...]string{ipam.SettingName, ipam.SettingOverride, ipam.SettingRecordPin} {
+		if name, ok := strings.CutPrefix(key, prefix); ok {
+			return name, true
+		}
+	}
+	return "", false
 }
 
 // ParseName reads a name that somebody sets, in full or without the domain. It returns it as the
@@ -106,12 +122,11 @@ func ParseRecord(name string, values []string) ([]Record, error) {
 		if a, err := netip.ParseAddr(v); err == nil && a.Zone() == "" {
 			r.Addr = a.Unmap()
 		} else {
-			target := strings.TrimSuffix(strings.ToLower(v), ".")
-			isName := ValidName(target) && strings.Trim(target, "0123456789.") != ""
+			target, isName := parseTargetValue(v)
 			if !isName || len(values) != 1 {
-				return nil, refuseValue(target)
+				return nil, refuseValue(strings.TrimSuffix(target, "."))
 			}
-			r.Target = target + "."
+			r.Target = target
 		}
 		if r.Target == r.Name {
 			return nil, fmt.Errorf("%s cannot point to itself", name)
@@ -119,6 +134,12 @@ func ParseRecord(name string, values []string) ([]Record, error) {
 		out = append(out, r)
 	}
 	return out, nil
+}
+
+// parseTargetValue returns a record's value in lower case and with the last dot, and reports whether it is one name.
+func parseTargetValue(value string) (target string, isName bool) {
+	name := strings.TrimSuffix(strings.ToLower(value), ".")
+	return name + ".", ValidName(name) && strings.Trim(name, "0123456789.") != ""
 }
 
 // refuseValue returns the error for a record's value that is neither an address nor its only target.
