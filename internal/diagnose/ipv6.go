@@ -87,12 +87,12 @@ func endpointProblem(e agent.Endpoint) cause.Finding {
 	return check.LacksIPv6(check.NoIPv6{Who: e.Key.String(), Name: e.Name, Fix: e.IPv6Fix, Reason: cmp.Or(e.IPv6Reason, "the agent has not added it yet")})
 }
 
-// ipv6Peer describes a peer's IPv6 subnet. If the peer is unreachable over IPv6, the result includes the reason.
+// ipv6Peer describes the IPv6 path to a peer. If the peer is unreachable over IPv6, the result includes the reason.
 //
 // The planned argument lists the paths that the cluster's state allows, regardless of handshakes and measured MTUs. The
 // port argument is the tunnel's UDP port.
-func ipv6Peer(prefix ula.Prefix, r routes.Peer, planned []routes.Peer, port uint16) check.IPv6Peer {
-	out := check.IPv6Peer{Name: r.Node, Subnet: prefix.Subnet(r.Subnet)}
+func ipv6Peer(r routes.Peer, planned []routes.Peer, port uint16) check.IPv6Peer {
+	out := check.IPv6Peer{Name: r.Node}
 	if byTunnel(r.IPv6.Path) {
 		return out
 	}
@@ -113,13 +113,13 @@ func ipv6Peer(prefix ula.Prefix, r routes.Peer, planned []routes.Peer, port uint
 const wireGuardOverhead = 80
 
 // ipv6Peers returns the IPv6 paths to the other nodes.
-func (b *Backend) ipv6Peers(p *parts, prefix ula.Prefix) (out []check.IPv6Peer) {
+func (b *Backend) ipv6Peers(p *parts) (out []check.IPv6Peer) {
 	w := p.Routes.Wants()
 	p.View(func(s *ipam.State) {
 		planned, seen := routes.PeersOf(s, b.id.ID), map[string]bool{}
 		for _, r := range w.Peers {
 			if !r.Client && !r.Quarantined && !seen[r.Node] {
-				seen[r.Node], out = true, append(out, ipv6Peer(prefix, r, planned, cmp.Or(b.cfg.Tunnel.Port, p.Address().Port())))
+				seen[r.Node], out = true, append(out, ipv6Peer(r, planned, cmp.Or(b.cfg.Tunnel.Port, p.Address().Port())))
 			}
 		}
 	})
@@ -132,7 +132,7 @@ func (b *Backend) knownIPv6(p *parts) check.IPv6 {
 	if !v.Prefix.IsValid() {
 		return v
 	}
-	v.Host, v.Peers = hostProblem(p.Net.IPv6(), v.Prefix), b.ipv6Peers(p, v.Prefix)
+	v.Host, v.Peers = hostProblem(p.Net.IPv6(), v.Prefix), b.ipv6Peers(p)
 	for _, e := range p.Directory.Endpoints() {
 		if !isUp(e) || e.State == agent.StateShared {
 			continue

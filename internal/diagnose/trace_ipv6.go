@@ -64,7 +64,7 @@ func (b *Backend) traceIPv6(ctx context.Context, p *parts, prefix ula.Prefix, f 
 		if f.Tunnel.Device == "" { // IPv6 always uses the tunnel, so ignore problems of a direct IPv4 path.
 			f.Tunnel = trace.Tunnel{Device: p.Routes.Wants().Tunnel.Device}
 		}
-		for _, peer := range b.ipv6Peers(p, prefix) {
+		for _, peer := range b.ipv6Peers(p) {
 			if peer.Name == f.Remote.Node && peer.Problem.Code != "" {
 				f.Tunnel.Wrong = cmp.Or(f.Tunnel.Wrong, peer.Problem)
 			}

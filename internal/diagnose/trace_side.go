@@ -152,7 +152,7 @@ func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 	f := &trace.Facts{
 		Node: b.id.Name, Local: s.Local, Remote: s.Remote, Answering: s.Answering, NextHop: s.NextHop, Port: s.Port,
 		Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Gateway(), DNS: p.dnsServer(), Masquerade: b.cfg.Masquerade, BridgeName: b.cfg.Bridge,
-		SameNode: s.Remote.Kind != api.TraceOutside && s.Remote.Node == b.id.Name,
+		SameNode: s.Remote.Kind != api.TraceOutside && s.Remote.Node == b.id.Name, Wants: p.Routes.Wants(),
 	}
 	b.attached(p, f)
 	p.onDockerBridges(f)

@@ -5,78 +5,46 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"time"
 
-	"stellar.io/stellar/internal/linux/arp"
-	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/netsetup"
 )
 
-// arpMost bounds how many peers are asked.
-const arpMost = 1024
+// maxARPTargets limits the addresses that are queried on one uplink.
+const maxARPTargets = 1024
 
-// arpWaits: who does not answer is asked again, and waited for longer.
-var arpWaits = []time.Duration{150 * time.Millisecond, 300 * time.Millisecond, 450 * time.Millisecond}
-
-// answers asks on the uplinks who has the addresses of the peers, and whether anybody
-// else has this node's own.
+// answers sends ARP requests on the uplinks for the peers' addresses, and for this node's own.
 func (c *collector) answers(ctx context.Context) error {
-	byLink := map[string][]netip.Addr{}
-	for _, r := range c.f.Routes {
-		if r.Gateway.Is4() && r.Device != "" && len(byLink[r.Device]) < arpMost {
-			byLink[r.Device] = append(byLink[r.Device], r.Gateway)
+	f, own := c.f, c.f.Address.Addr()
+	targets := map[string][]netip.Addr{f.LinkWith(own): {own}}
+	for _, r := range f.Routes {
+		if r.Gateway.Is4() && len(targets[r.Device]) < maxARPTargets && !slices.Contains(targets[r.Device], r.Gateway) {
+			targets[r.Device] = append(targets[r.Device], r.Gateway)
 		}
 	}
-	own := c.f.Address.Addr()
-	for _, a := range c.f.Addrs {
-		if a.Prefix.Addr() == own {
-			name := c.f.LinkName(a.Index)
-			byLink[name] = append(byLink[name], own)
+	subnets := map[netip.Addr]netip.Prefix{}
+	for _, p := range f.Peers {
+		if len(p.MACs) == 0 || p.Silent != "" { // Otherwise, its MAC addresses also reveal a clone of the machine.
+			subnets[p.Address.Addr()] = p.Subnet
 		}
 	}
-	for name, targets := range byLink {
-		l, ok := c.f.Link(name)
-		if !ok || !l.Running() {
+	f.Answers = map[netip.Addr][]string{}
+	for dev, addrs := range targets {
+		if l, _ := f.Link(dev); !l.Running() {
 			continue
 		}
-		found, err := arp.Query{Index: l.Index, Targets: targets, From: own, Waits: arpWaits}.WhoHas(ctx)
+		found, err := trace.WhoHas(ctx, &f.Snapshot, dev, own, addrs, subnets)
 		if errors.Is(err, errors.ErrUnsupported) {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		if c.f.Answers == nil {
-			c.f.Answers = map[netip.Addr][]string{}
-		}
-		for _, a := range targets {
-			c.f.Answers[a] = found[a]
-		}
-		if err := c.gateways(ctx, l, own, targets); err != nil {
-			return err
+		for _, addr := range addrs {
+			f.Answers[addr] = found[addr]
 		}
 	}
 	return nil
-}
-
-// gateways asks also for the gateway of a peer for whose address several answer: no other
-// machine has it, so who answers for it is that peer.
-func (c *collector) gateways(ctx context.Context, l nlx.Link, own netip.Addr, targets []netip.Addr) error {
-	var more []netip.Addr
-	for _, p := range c.f.Peers {
-		a := p.Address.Addr()
-		if p.Subnet.IsValid() && len(c.f.Answers[a]) > 1 && slices.Contains(targets, a) {
-			more = append(more, p.gateway())
-		}
-	}
-	if len(more) == 0 {
-		return nil
-	}
-	found, err := arp.Query{Index: l.Index, Targets: more, From: own, Waits: arpWaits}.WhoHas(ctx)
-	for _, a := range more {
-		c.f.Answers[a] = found[a]
-	}
-	return err
 }
 
 // residentsMost bounds how many containers are asked.
@@ -99,7 +67,7 @@ func (c *collector) residents(ctx context.Context) error {
 			continue
 		}
 		asked++
-		found, err := arp.Query{Index: l.Index, Targets: []netip.Addr{e.Addr}, From: c.f.Address.Addr(), Waits: arpWaits}.WhoHas(ctx)
+		found, err := trace.WhoHas(ctx, &c.f.Snapshot, l.Name, c.f.Address.Addr(), []netip.Addr{e.Addr}, nil)
 		if err != nil {
 			return err
 		}

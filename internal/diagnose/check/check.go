@@ -23,10 +23,10 @@ import (
 // Judge returns the findings, the root causes first. Pure.
 func Judge(f Facts) []api.CheckFinding {
 	j := &judgement{f: f, listCommands: []string{restartVPN}}
-	j.links()
+	j.uplinks()
+	j.nodeAddress()
 	j.gateway()
 	j.recordAll(f.ContainerFindings)
-	j.uplinkMTU()
 	j.resolvConfs()
 	j.formerNodes()
 	j.docker()
@@ -34,13 +34,11 @@ func Judge(f Facts) []api.CheckFinding {
 	j.sidecars()
 	j.serviceCopies()
 	j.unattached()
-	j.forwarding()
-	j.routes()
 	j.overlaps()
-	j.wayOut()
 	j.uses()
-	j.rules()
-	j.filters()
+	j.routes()
+	j.forwarding()
+	j.dnsQueries()
 	j.clients()
 	j.published()
 	j.sourceRouting()
@@ -110,6 +108,13 @@ func newFinding(severity cause.Severity, code, subject, message string, fix caus
 
 func (j *judgement) recordAll(found []api.CheckFinding) {
 	for _, f := range found {
+		j.record(f)
+	}
+}
+
+// recordOnce adds a finding, unless another has its code and subject.
+func (j *judgement) recordOnce(f api.CheckFinding) {
+	if !slices.ContainsFunc(j.found, func(o api.CheckFinding) bool { return o.Code == f.Code && o.Subject == f.Subject }) {
 		j.record(f)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx/broken"
+	"stellar.io/stellar/internal/testx/fakehost"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -46,7 +47,7 @@ func healthy() Facts {
 	peer := Peer{Name: "b", Address: netip.MustParseAddrPort("192.0.2.2:9640"), Subnet: netip.MustParsePrefix(ofNode), Asked: true, MACs: []string{macB}}
 	addr := netip.MustParseAddr("172.16.0.2")
 	route := routes.Route{Kind: routes.Via, Destination: peer.Subnet, Gateway: peer.Address.Addr(), Device: "eth0", Node: "b"}
-	return Facts{
+	f := Facts{
 		Node: "a", Member: true, Status: []api.Check{{Name: api.CheckLeader, State: api.OK}},
 		Bridge: "stellar0", Masquerade: true, Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22"),
 		Gateway: netip.MustParseAddr("172.16.0.1"), Address: netip.MustParseAddrPort("192.0.2.1:9640"), Peers: []Peer{peer},
@@ -59,16 +60,14 @@ func healthy() Facts {
 		Addrs: []nlx.Addr{{Index: 2, Prefix: netip.MustParsePrefix("192.0.2.1/24")}, {Index: 3, Prefix: netip.MustParsePrefix("172.16.0.1/22")}},
 		Tables: []nlx.TableRoute{
 			{Route: nlx.Route{Dst: netip.MustParsePrefix("172.16.0.0/22"), Index: 3, Type: unix.RTN_UNICAST, Protocol: unix.RTPROT_KERNEL}, Table: unix.RT_TABLE_MAIN},
-			{Route: nlx.Route{Dst: peer.Subnet, Index: 2, Type: unix.RTN_UNICAST, Protocol: routes.Protocol, Routed: true}, Table: unix.RT_TABLE_MAIN},
+			{Route: nlx.Route{Dst: peer.Subnet, Via: route.Gateway, Index: 2, Type: unix.RTN_UNICAST, Protocol: routes.Protocol, Routed: true}, Table: unix.RT_TABLE_MAIN},
 			{Route: nlx.Route{Dst: netip.MustParsePrefix("0.0.0.0/0"), Index: 2, Type: unix.RTN_UNICAST, Routed: true}, Table: unix.RT_TABLE_MAIN},
 		},
 		Rules: []nlx.PolicyRule{{Priority: 32766, Table: unix.RT_TABLE_MAIN, Lookup: true, Always: true}},
 		Endpoints: []netsetup.Endpoint{{
 			Owner: ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: "a1", Interface: "eth0"}, Addr: addr, Ifname: "eth0", HostIfname: "vethx", HostIndex: 4, Up: true,
 		}},
-		Forwarding: map[string]bool{"eth0": true, "stellar0": true},
-		Routes:     []routes.Status{{Route: route, State: routes.OK}},
-		Ways:       []Way{{Peer: peer, Answer: nlx.Lookup{Route: nlx.Route{Via: peer.Address.Addr(), Index: 2, Type: unix.RTN_UNICAST}, Table: unix.RT_TABLE_MAIN}}},
+		Routes: []routes.Status{{Route: route, State: routes.OK}},
 		Filters: ruleset(`table inet stellar {
 	chain postrouting { # handle 1
 		ip saddr 172.16.0.0/22 masquerade # handle 2
@@ -79,7 +78,15 @@ func healthy() Facts {
 		Answers: map[netip.Addr][]string{peer.Address.Addr(): {macB}, netip.MustParseAddr("192.0.2.1"): nil},
 		Machine: Machine{Release: "6.1.0-18-amd64", DataDir: "/var/lib/stellar", Mount: "/", Free: 1 << 30, FreeKnown: true, NeighbourLimit: 1024, Containerd: Containerd{Address: "/run/containerd/containerd.sock", Version: "1.6.20~ds1"}},
 	}
+	for _, l := range f.Links {
+		setForwarding(&f, l.Name, 1)
+	}
+	return f
 }
+
+func setForwarding(f *Facts, dev string, value int32) { link(f, dev).IPv4[nlx.ConfForwarding] = value }
+
+func onHost(f *Facts) fakehost.Namespace { return fakehost.Of(&f.Snapshot) }
 
 func ruleset(text, data string) firewall.Ruleset {
 	r, err := firewall.ParseNFT([]byte(data), text, nil)
@@ -124,13 +131,11 @@ func TestJudge(t *testing.T) {
 			f.Routes[0].State, f.Peers[0].Silent = routes.Missing, "no route to host"
 			f.Status[0] = api.Check{Name: api.CheckLeader, State: api.Warn, Reason: "no leader answers"}
 		}, []string{cause.UplinkDown}},
-		{"cable", func(f *Facts) { link(f, "eth0").Flags &^= net.FlagRunning }, []string{cause.UplinkDown}},
 		{"own address gone", func(f *Facts) { f.Addrs = f.Addrs[1:] }, []string{cause.NodeAddress}},
 		{"own address is IPv6", func(f *Facts) { f.Address = netip.MustParseAddrPort("[2001:db8::1]:9640") }, nil},
 		{"bridge gone", func(f *Facts) {
 			f.Links, f.Tables = slices.Delete(f.Links, 1, 2), f.Tables[1:]
 			link(f, "vethx").MasterIndex = 0
-			delete(f.Forwarding, "stellar0")
 		}, []string{cause.BridgeMissing}},
 		{"bridge down", func(f *Facts) { link(f, "stellar0").Flags = 0; link(f, "vethx").Flags &^= net.FlagRunning }, []string{cause.BridgeDown}},
 		{"gateway gone", func(f *Facts) { f.Addrs = f.Addrs[:1] }, []string{cause.BridgeDown}},
@@ -141,22 +146,9 @@ func TestJudge(t *testing.T) {
 		{"host without a default route, and without a network", func(f *Facts) { f.Tables = slices.Delete(f.Tables, 2, 3); f.Addrs = f.Addrs[1:] }, []string{cause.NodeAddress}},
 		{"host that leads all to a VPN", func(f *Facts) { f.Tables[2].Dst = netip.MustParsePrefix("128.0.0.0/1") }, nil},
 		{"large packets to a peer", func(f *Facts) { f.Peers[0].Passes, f.Peers[0].Sent = 1400, 1500 }, []string{cause.PathMTU}},
-		{"mtu", func(f *Facts) { link(f, "eth0").MTU = 1400 }, []string{cause.PathMTU}},
 		{"fdb", func(f *Facts) {
 			f.FDB = []netlink.Neigh{{MasterIndex: 3, LinkIndex: 2, State: unix.NUD_NOARP, HardwareAddr: netsetup.MACFor(f.Endpoints[0].Addr)}}
 		}, []string{cause.FDB}},
-		{"forwarding", func(f *Facts) { f.Forwarding["stellar0"] = false; f.Ways[0].Answer.Err = unix.EHOSTUNREACH }, []string{cause.Forwarding}},
-		{"route missing", func(f *Facts) { f.Routes[0].State, f.Routes[0].Reason = routes.Missing, "not there" }, []string{cause.RouteMissing}},
-		{"route foreign", func(f *Facts) { f.Routes[0].State = routes.Conflict }, []string{cause.RouteForeign}},
-		{"not adjacent", func(f *Facts) {
-			f.Routes[0].State, f.Routes[0].Device, f.Peers[0].Silent = routes.NotAdjacent, "", "timeout"
-			f.Answers = nil
-		}, []string{cause.NotAdjacent}},
-		{"rule", func(f *Facts) {
-			f.Ways[0].Answer = nlx.Lookup{Route: nlx.Route{Index: 9, Type: unix.RTN_UNICAST}, Table: 51820}
-			f.Rules = append([]nlx.PolicyRule{{Priority: 90, Table: 51820, Lookup: true}}, f.Rules...)
-		}, []string{cause.RouteRule}},
-		{"rule that refuses", func(f *Facts) { f.Ways[0].Answer = nlx.Lookup{Err: unix.EINVAL} }, []string{cause.RouteRule}},
 		{"overlap with own", func(f *Facts) { f.Tables = append(f.Tables, connected("172.16.1.0/24", 254)) }, []string{cause.RangeOverlap}},
 		{"overlap with a peer's, told once", func(f *Facts) {
 			f.Tables = append(f.Tables, connected("172.16.5.0/24", 254))
@@ -172,22 +164,12 @@ func TestJudge(t *testing.T) {
 			f.Rules = append([]nlx.PolicyRule{{Priority: 200, Table: 200, Lookup: true}}, f.Rules...)
 		}, nil},
 		{"Docker's range in a subnet of nobody", func(f *Facts) { f.Tables = append(f.Tables, connected("172.17.0.0/16", 254)) }, nil},
-		{"forward policy", iptablesRules("*filter\n:FORWARD DROP [0:0]\nCOMMIT\n"), []string{cause.ForwardDrop}},
 		{"forward policy with the exception", iptablesRules("*filter\n:FORWARD DROP [0:0]\n:STELLAR - [0:0]\n-A FORWARD -m comment --comment stellar -j STELLAR\n" +
 			"-A STELLAR -i stellar0 -j ACCEPT\n-A STELLAR -o stellar0 -j ACCEPT\nCOMMIT\n"), nil},
 		{"one port", iptablesRules("*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -p tcp -m tcp --dport 9640 -j DROP\nCOMMIT\n"), []string{cause.PortFiltered}},
 		{"another port", iptablesRules("*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -p tcp -m tcp --dport 22 -j DROP\n-A INPUT -p udp -m udp --dport 9640 -j DROP\nCOMMIT\n"), nil},
 		{"all but some ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,9000:9700 -j ACCEPT\nCOMMIT\n"), nil},
 		{"all but other ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,80 -j ACCEPT\nCOMMIT\n"), []string{cause.PortFiltered}},
-		{"xfrm", func(f *Facts) {
-			f.Xfrm = []host.XfrmPolicy{{Blocks: true, Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix(ofNode), Direction: "fwd"}}
-		}, []string{cause.XfrmDrop}},
-		{"xfrm elsewhere", func(f *Facts) {
-			f.Xfrm = []host.XfrmPolicy{{Blocks: true, Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("10.0.0.0/8"), Direction: "fwd"}}
-		}, nil},
-		{"tc", func(f *Facts) {
-			f.TC = map[string][]host.TCFilter{"vethx": {{Kind: "bpf", Side: "ingress", DropsAll: true}}}
-		}, []string{cause.TCDrop}},
 		{"masquerade", func(f *Facts) { f.Filters = firewall.Ruleset{} }, []string{cause.Masquerade}},
 		{"masquerade is not wanted", func(f *Facts) { f.Filters, f.Masquerade = firewall.Ruleset{}, false }, nil},
 		{"filters are not known", func(f *Facts) { f.Filters, f.FiltersRead = firewall.Ruleset{}, false }, nil},
@@ -217,37 +199,16 @@ func TestJudge(t *testing.T) {
 			f.Conditions = []routes.Condition{{Name: "rp_filter", Subject: "eth0", Reason: "strict"}}
 		}, []string{cause.RPFilter}},
 		{"peer's agent", func(f *Facts) { f.Peers[0].Silent = "connection refused" }, []string{cause.AgentDown}},
-		{"peer's host", func(f *Facts) {
-			f.Peers[0].Silent = "no route to host"
-			f.Answers[netip.MustParseAddr("192.0.2.2")] = nil
-		}, []string{cause.PeerUnreachable}},
-		{"two answer", func(f *Facts) { f.Answers[netip.MustParseAddr("192.0.2.2")] = []string{macB, macX} }, []string{cause.AddressDuplicate}},
 		{"a peer with two interfaces", func(f *Facts) {
 			f.Answers[netip.MustParseAddr("192.0.2.2")] = []string{macB, macX}
 			f.Peers[0].MACs = append(f.Peers[0].MACs, macX)
 		}, nil},
-		{"two interfaces of one peer that is silent", func(f *Facts) {
-			f.Peers[0].Silent, f.Peers[0].MACs = "timeout", nil
-			f.Answers[f.Peers[0].Address.Addr()] = []string{macB, macX}
-			f.Answers[f.Peers[0].gateway()] = []string{macB, macX}
-		}, []string{cause.AgentDown}},
 		{"two machines, one of them a peer that is silent", func(f *Facts) {
 			f.Peers[0].Silent, f.Peers[0].MACs = "timeout", nil
 			f.Answers[f.Peers[0].Address.Addr()] = []string{macB, macX}
-			f.Answers[f.Peers[0].gateway()] = []string{macB}
 		}, []string{cause.AddressDuplicate}},
-		{"a copy of a peer, with its gateway", func(f *Facts) {
-			f.Answers[f.Peers[0].Address.Addr()] = []string{macB, macX}
-			f.Answers[f.Peers[0].gateway()] = []string{macB, macX}
-		}, []string{cause.AddressDuplicate}},
+		{"a proxy answers for a peer", func(f *Facts) { f.Answers[f.Peers[0].Address.Addr()] = []string{macX} }, nil},
 		{"another has our address", func(f *Facts) { f.Answers[netip.MustParseAddr("192.0.2.1")] = []string{macX} }, []string{cause.AddressDuplicate}},
-		{"pinned wrongly", func(f *Facts) {
-			f.Neighbours = []netlink.Neigh{{LinkIndex: 2, IP: net.ParseIP("192.0.2.2"), HardwareAddr: mac(macX), State: unix.NUD_PERMANENT}}
-			f.Peers[0].Silent = "no route to host"
-		}, []string{cause.Neighbour}},
-		{"pinned rightly", func(f *Facts) {
-			f.Neighbours = []netlink.Neigh{{LinkIndex: 2, IP: net.ParseIP("192.0.2.2"), HardwareAddr: mac(macB), State: unix.NUD_PERMANENT}}
-		}, nil},
 		{"clock", func(f *Facts) { f.Peers[0].Ahead, f.Peers[0].Within = -3*time.Minute, time.Millisecond }, []string{cause.Clock}},
 		{"a slow answer says nothing of the clock", func(f *Facts) { f.Peers[0].Ahead, f.Peers[0].Within = 6*time.Second, 2*time.Second }, nil},
 		{"kernel", func(f *Facts) { f.Machine.Release = "4.19.0" }, []string{cause.Kernel}},
@@ -320,7 +281,7 @@ func TestJudge(t *testing.T) {
 func TestIncompleteFix(t *testing.T) {
 	t.Parallel()
 	f := healthy()
-	f.Conditions = []routes.Condition{{Name: "carrier", Reason: "no carrier"}}
+	f.Conditions = []routes.Condition{{Name: "rp_filter", Reason: "strict"}}
 	if found := Judge(f); len(found) != 1 || found[0].Mend != hint.Unknown {
 		t.Errorf("got %+v", found)
 	}
@@ -370,7 +331,7 @@ func TestSampleAddressIsNoClient(t *testing.T) {
 	for _, client := range []string{"172.16.0.3/32", "172.16.0.2/32"} {
 		f.Routes = append(f.Routes, routes.Status{Route: routes.Route{Destination: netip.MustParsePrefix(client), Device: "stellar-wg"}, State: routes.OK})
 	}
-	if got, want := f.guests()[0].addr, netip.MustParseAddr("172.16.0.4"); got != want {
+	if got, want := f.senders()[0].Local.Address, netip.MustParseAddr("172.16.0.4"); got != want {
 		t.Errorf("the sample address is %s, want %s", got, want)
 	}
 }

@@ -3,11 +3,9 @@ package check
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/service/apifinding"
 	"stellar.io/stellar/routes/tunnel"
 )
 
@@ -20,42 +18,16 @@ type Client struct {
 	Connected bool
 }
 
-// The clients check reports firewall rules that block WireGuard clients. A client must be able to reach the tunnel's
-// port, the DNS server and the containers on all nodes. The check sends no probes, because a client may be switched
-// off.
+// clients reports the firewall rules that drop the handshakes of WireGuard clients. It sends no probes, because a client
+// may be switched off.
 func (j *judgement) clients() {
-	f := j.f
-	if f.Tunnel == "" || !f.Subnet.IsValid() {
+	if j.f.Tunnel == "" {
 		return
 	}
-	targets := f.fars()
-	for _, s := range f.senders() {
-		if !f.isUnfilteredBridge(s.door) {
-			targets = append(targets, far{s.addr, s.door})
+	for _, c := range j.f.Clients[:min(len(j.f.Clients), maxSamples)] {
+		if closed, isClosed := j.f.ClosedToClient(c); isClosed {
+			j.recordOnce(apifinding.ForReport(closed))
 		}
-	}
-	targets = slices.DeleteFunc(targets, func(t far) bool { return t.device == "" || f.networkOf(t.addr) != f.networkOf(f.Subnet.Addr()) })
-	for _, c := range f.Clients[:min(len(f.Clients), samples)] {
-		closed, isClosed := f.ClosedToClient(c)
-		reported := slices.ContainsFunc(j.found, func(o api.CheckFinding) bool { return o.Code == closed.Code && o.Subject == closed.Subject })
-		if isClosed && !reported {
-			j.report(closed)
-		}
-		var queries, packets []firewall.Packet
-		if f.DNS.IsValid() {
-			queries = f.queriesFrom(f.Tunnel, c.Addr)
-		}
-		j.meetAll(queried, queries, func(firewall.Packet) string {
-			return fmt.Sprintf("the queries of client %s to the DNS server at %s", c.Name, f.DNS)
-		})
-		for _, t := range targets {
-			reply := f.packet(t.device, f.Tunnel, t.addr, c.Addr)
-			reply.Established = true
-			packets = append(packets, f.packet(f.Tunnel, t.device, c.Addr, t.addr), reply)
-		}
-		j.meetAll(routed, packets, func(p firewall.Packet) string {
-			return fmt.Sprintf("packets from %s to %s, on a path of client %s", p.Src, p.Dst, c.Name)
-		})
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/inuse"
-	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 )
@@ -52,7 +51,6 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	}
 	defer f.Close()
 	defer f.IPv6.Close()
-	c.conn = f.Router
 	if err := c.look(ctx); err != nil {
 		return f, err
 	}
@@ -60,12 +58,10 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.doubt("containers' neighbours", c.residents(ctx))
 	c.doubt("inside containers", c.containers(ctx))
 	c.uplinks()
-	c.ways()
-	c.doubt("routes to the outside", c.exits())
-	c.doubt("routes to containers", c.homeward())
+	f.PathFindings = f.forwardingFindings()
 	c.sysctls()
 	c.doubt("addresses of other nodes", c.peerSources(ctx))
-	c.doubt("source routing", c.sourceRouting())
+	c.sourceRouting()
 	c.doubt("guard", c.guard(ctx))
 	c.doubt("allowed sources", c.ingress(ctx))
 	c.doubt("arp", c.answers(ctx))
@@ -74,6 +70,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.doubt("published ports", c.shadowed())
 	c.doubt("runtime", c.runtimes(ctx))
 	c.doubt("IPv6", c.ipv6(ctx))
+	c.doubt("routes", errors.Join(f.LookupErr(), f.IPv6.LookupErr()))
 	c.machine()
 	return f, ctx.Err()
 }
@@ -88,9 +85,8 @@ func (f *Facts) openSnapshot() error {
 }
 
 type collector struct {
-	f    *Facts
-	g    Given
-	conn host.Router
+	f *Facts
+	g Given
 }
 
 func (c *collector) doubt(what string, err error) {
@@ -188,75 +184,8 @@ func (c *collector) uses() (err error) {
 	return err
 }
 
-// ways asks the kernel about packets of containers to each peer.
-func (c *collector) ways() {
-	if !c.f.Subnet.IsValid() {
-		return
-	}
-	from := c.f.senders()[0]
-	door, ok := c.f.Link(from.door)
-	if !ok {
-		return
-	}
-	for _, p := range c.f.Peers {
-		if !p.Subnet.IsValid() || len(c.f.Ways) == samples {
-			continue
-		}
-		a, err := c.conn.LookupRoute(nlx.Query{Dst: p.Subnet.Addr().Next().Next(), Src: from.addr, In: door.Index})
-		if err != nil {
-			c.doubt("route to "+p.Subnet.String(), err)
-			continue
-		}
-		c.f.Ways = append(c.f.Ways, Way{p, a})
-	}
-}
-
-// exits asks the kernel about packets of containers to the outside.
-func (c *collector) exits() error {
-	if !c.f.Subnet.IsValid() || !c.f.Masquerade {
-		return nil
-	}
-	for _, from := range c.f.senders() {
-		door, ok := c.f.Link(from.door)
-		if !ok || from.internal {
-			continue
-		}
-		answer, err := c.conn.LookupRoute(nlx.Query{Dst: remoteClient, Src: from.addr, In: door.Index})
-		if err != nil {
-			return err
-		}
-		c.f.Exits = append(c.f.Exits, Exit{from, answer})
-	}
-	return nil
-}
-
-// homeward asks how this host sends to its containers.
-func (c *collector) homeward() error {
-	var addrs []netip.Addr
-	if c.f.Subnet.IsValid() {
-		for _, s := range c.f.senders() {
-			addrs = append(addrs, s.addr)
-		}
-	}
-	c.f.Homeward = map[netip.Addr]nlx.Lookup{}
-	for _, a := range addrs {
-		answer, err := c.conn.LookupRoute(nlx.Query{Dst: a})
-		if err != nil {
-			return err
-		}
-		c.f.Homeward[a] = answer
-	}
-	return nil
-}
-
 // sysctls are read from the namespace of the calling thread.
 func (c *collector) sysctls() {
-	c.f.Forwarding = map[string]bool{}
-	for _, name := range append(c.f.doors(), c.f.forwarders()...) {
-		if v, ok := host.Sysctl("ipv4/conf/" + name + "/forwarding"); ok {
-			c.f.Forwarding[name] = v != "0"
-		}
-	}
 	if v, ok := host.Sysctl("ipv4/neigh/default/gc_thresh3"); ok {
 		_, _ = fmt.Sscan(v, &c.f.Machine.NeighbourLimit) // 0: not known
 	}

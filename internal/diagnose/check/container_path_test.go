@@ -11,7 +11,6 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/feature"
-	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx/fakehost"
 )
 
@@ -19,7 +18,10 @@ import (
 func evaluate(f Facts) []api.CheckFinding {
 	fakehost.Of(&f.Snapshot)
 	fakehost.Of(&f.IPv6.Snapshot)
-	f.ContainerFindings = f.containerFindings()
+	f.ContainerFindings, f.PathFindings = f.containerFindings(), f.forwardingFindings()
+	if f.IPv6.Links != nil {
+		f.IPv6.PathFindings = f.ipv6Findings()
+	}
 	return Judge(f)
 }
 
@@ -154,10 +156,8 @@ func (c containerFixture) tracedCause() string {
 	peer := c.f.Peers[0]
 	path.Endpoint.Known, path.Endpoint.Up = true, true
 	path.HostIP, path.NextHop, path.PeerSubnet = c.f.Address.Addr(), peer.Address.Addr(), peer.Subnet
-	c.host.ReplaceRoute(ofNode + " via 192.0.2.2 dev eth0 proto stellar")
-	for i := range c.host.Links {
-		c.host.Links[i].IPv4[nlx.ConfForwarding] = 1
-	}
+	path.Remote.Node, path.PeerRoute = peer.Name, c.f.Routes[0]
+	path.Answers, path.Asked = c.f.Answers[path.NextHop]
 	if found := trace.Join(path.Local, path.Remote, trace.Side(&path), nil, nil).Cause; found != nil {
 		return found.Code
 	}

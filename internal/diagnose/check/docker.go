@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
@@ -52,7 +53,7 @@ type DockerContainer struct {
 
 func (j *judgement) docker() {
 	d := j.f.Docker
-	j.dockerRules()
+	j.recordAll(trace.DockerRulesFindings(j.f.hostFacts(), d.Bridges))
 	for _, p := range d.Published {
 		j.exposed(p)
 	}

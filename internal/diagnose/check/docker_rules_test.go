@@ -42,7 +42,7 @@ func TestDockerRules(t *testing.T) {
 		f.Docker.Bridges = []firewall.DockerBridge{{Network: "shop", Name: "br-shop", Masqueraded: netip.MustParsePrefix("172.18.0.0/16")}}
 		iptablesRules(regexp.MustCompile(tt.remove).ReplaceAllString(string(listing), ""))(&f)
 		tt.change(&f)
-		found := Judge(f)
+		found := evaluate(f)
 		if got := strings.Join(codes(found), ", "); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 			continue

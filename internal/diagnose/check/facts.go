@@ -13,7 +13,6 @@ import (
 	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/feature"
 	"stellar.io/stellar/internal/linux/inuse"
-	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/project/record"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -72,19 +71,17 @@ type Facts struct {
 	Adopted           []record.Service // the services that this agent has recorded by itself
 	Published         []Published      // ports of the host that lead to containers
 	Shadowed          []Shadowed       // programs that listen there
-	Forwarding        map[string]bool  // of the bridge, or the hosts' ends, and the uplinks
 
 	Tunnel     string          // the device to nodes on other links, which says what it carries; "": none
 	Tunnels    []cause.Finding // what keeps packets from nodes on other links
 	Routes     []routes.Status
 	Conditions []routes.Condition
-	Ways       []Way
-	Homeward   map[netip.Addr]nlx.Lookup // how this host sends to its containers
+	// PathFindings are about the IPv4 paths that the host forwards.
+	PathFindings []api.CheckFinding
 
 	Temporary []Source // the endpoints that send the probes
 	Probes    []Probe  // Collect leaves them to its caller
 	Unsent    []Unsent // probes; from the caller, too
-	Exits     []Exit
 
 	Upstreams []Upstream // of the DNS server; Collect leaves them to its caller
 
@@ -137,15 +134,6 @@ type Peer struct {
 	// Passes is the size of the largest packet that gets to its host, where those of the
 	// size Sent, as containers send them, do not.
 	Passes, Sent int
-}
-
-// gateway is the address of the peer's bridge, if it has one, the first of its subnet.
-func (p Peer) gateway() netip.Addr { return p.Subnet.Addr().Next() }
-
-// Way is the kernel's decision about packets from this node's containers to a peer's.
-type Way struct {
-	Peer   Peer
-	Answer nlx.Lookup
 }
 
 // Machine is what is no part of the network.

@@ -23,7 +23,7 @@ func TestUnconnectedDockerNetworks(t *testing.T) {
 		name := fmt.Sprint("app", i)
 		f.Docker.Containers = append(f.Docker.Containers, DockerContainer{Who: "moby/" + name, Name: name, Missing: []string{"proxy", "shop_default"}})
 	}
-	found := Judge(f)
+	found := evaluate(f)
 	if len(found) != 1 {
 		t.Errorf("got %d findings, want one", len(found))
 	}
@@ -90,7 +90,7 @@ func TestOneFindingForOneCause(t *testing.T) {
 		for _, name := range []string{"x", "y", "z"} {
 			tt.add(&f, name)
 		}
-		found := Judge(f)
+		found := evaluate(f)
 		if len(found) != tt.findings {
 			t.Errorf("%s: got %d findings, want %d", tt.name, len(found), tt.findings)
 			continue
@@ -111,7 +111,7 @@ func TestStatusCommandIsPrintedOnce(t *testing.T) {
 	for fix, want := range map[string]string{"systemctl start docker": "systemctl start docker", "": "journalctl -u stellar -n 50"} {
 		f := healthy()
 		f.Status = []api.Check{api.Check{Name: cause.DockerNetwork, State: api.Warn, Reason: problem}.WithFix(fix)}
-		if found := Judge(f); len(found) != 1 || found[0].Message != problem || found[0].Mend != want {
+		if found := evaluate(f); len(found) != 1 || found[0].Message != problem || found[0].Mend != want {
 			t.Errorf("with the fix %q: got %+v", fix, found)
 		}
 	}
@@ -140,7 +140,7 @@ func TestPortsOfOneStoppedProxy(t *testing.T) {
 		forward.Problem = &api.CheckFinding{Code: cause.PortForward, Subject: "a:" + forward.Listen(), Message: "no running container is called " + target, Mend: "start it"}
 		f.PortForwards = append(f.PortForwards, forward)
 	}
-	got := Judge(f)
+	got := evaluate(f)
 	if len(got) != 2 || !strings.HasSuffix(got[1].Message, "2 ports: a:443/tcp, a:80/tcp") || got[1].Affected != "a:443/tcp,a:80/tcp" {
 		t.Errorf("findings: %+v", got)
 	}

@@ -1,16 +1,21 @@
 package check
 
 import (
+	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/service/apifinding"
 	"stellar.io/stellar/netsetup"
+	"stellar.io/stellar/routes"
 )
 
 // IPv6 holds the facts about IPv6 on this node. It is zero while IPv6 is off in the cluster.
@@ -19,15 +24,14 @@ type IPv6 struct {
 	// Host is the host-wide problem that keeps IPv6 from being set up on this node. It is zero if there is none.
 	Host      cause.Finding
 	Lacking   []NoIPv6    // running containers that have no IPv6 address
-	Peers     []IPv6Peer  // the other nodes' subnets in the default network
+	Peers     []IPv6Peer  // the other nodes
 	Published []Published // the ports that are open to IPv6 clients
 
 	// The fields from here on are set by Collect.
 	host.Snapshot
-	Forwarding map[string]bool       // whether IPv6 is forwarded, by incoming interface
-	IgnoresRA  map[string]bool       // the uplinks that ignore router advertisements because forwarding is on
-	Routes     map[netip.Addr]string // the outgoing interface for each container and peer, or "" without a route
-	IPv4Only   []IPv4Only
+	Routes       []routes.Status
+	PathFindings []api.CheckFinding
+	IPv4Only     []IPv4Only
 }
 
 // The method "only" returns the published ports that serve IPv6 but not IPv4.
@@ -38,17 +42,13 @@ func (v IPv6) only() []Published {
 // NoIPv6 is a running container that has no IPv6 address.
 type NoIPv6 struct{ Who, Name, Reason, Fix string }
 
-// IPv6Peer is another node's IPv6 subnet.
+// IPv6Peer is the IPv6 path to another node.
 type IPv6Peer struct {
 	Name    string
-	Subnet  netip.Prefix
 	Problem cause.Finding // why IPv6 cannot reach the peer; zero if the tunnel works
 	// ClosedPort is the tunnel's UDP port. It is set only if the peer's WireGuard handshakes do not arrive.
 	ClosedPort uint16
 }
-
-// sample returns an address that a container of the peer may have.
-func (p IPv6Peer) sample() netip.Addr { return p.Subnet.Addr().Next().Next() }
 
 // IPv4Only is a published port whose program listens on IPv4 but not on IPv6.
 type IPv4Only struct {
@@ -57,112 +57,133 @@ type IPv4Only struct {
 	Program string // empty if the program is unknown
 }
 
-// guest6 holds a container's IPv6 address, and the host interface that leads to the container.
-type guest6 struct {
-	netsetup.Endpoint
-	addr   netip.Addr
-	device string
+// outsider6 has a sample client address for each reach of a published port.
+var outsider6 = map[string]netip.Addr{
+	publish.Anyone:  netip.MustParseAddr("2001:db8:77::77"),
+	publish.Private: netip.MustParseAddr("fd77:7777:7777::77"),
 }
 
-// guests6 returns the containers that have an IPv6 address, according to the agent or to the host's routes and
-// neighbour entries. It omits containers whose host interface has disappeared in the meantime.
-func (f Facts) guests6() (out []guest6) {
-	known := map[netip.Addr]bool{}
-	for _, in := range f.Insides {
-		known[in.IPv6Address] = true
+// ipv6Findings evaluates the IPv6 paths through this host with the rules for IPv4. The snapshot must still be open.
+func (f *Facts) ipv6Findings() []api.CheckFinding {
+	v := &f.IPv6
+	containers := slices.DeleteFunc(slices.Concat(f.Endpoints, f.Beside), func(e netsetup.Endpoint) bool {
+		return !f.usesIPv6(e, Inside{})
+	})
+	var senders []sender
+	if len(containers) > 0 {
+		senders = append(senders, f.senderAt(containers[0].Addr, containers[0].HostIfname))
 	}
-	for _, r := range f.IPv6.Tables {
-		known[r.Dst.Addr()] = known[r.Dst.Addr()] || r.Dst.IsSingleIP()
-	}
-	for _, n := range f.IPv6.Neighbours {
-		known[nlx.IP(n.IP)] = true
-	}
-	for i, e := range slices.Concat(f.Endpoints, f.Beside) {
-		g := guest6{e, f.IPv6.Prefix.Addr(e.Addr), e.HostIfname}
-		if !f.Routed && i < len(f.Endpoints) {
-			g.device = f.Bridge
-		}
-		if _, there := f.IPv6.Link(e.HostIfname); there && known[g.addr] && len(out) < samples {
-			out = append(out, g)
+	var paths []trace.Facts
+	var arrivals []string
+	for _, path := range f.samples(senders, containers) {
+		if f.convertToIPv6(&path) {
+			paths, arrivals = append(paths, path), appendOnce(appendOnce(arrivals, v.InternetDev()), path.Tunnel.Device)
 		}
 	}
-	return out
+	// The finding ipv6-peer explains a missing tunnel.
+	withTunnel := slices.DeleteFunc(slices.Clone(v.Routes), func(r routes.Status) bool { return r.State == routes.NotAdjacent })
+	return slices.Concat(trace.HostRouteFindings(f.hostFacts6(), withTunnel), trace.ForwardingFindings(paths),
+		trace.ArrivalFindings(f.hostFacts6(), arrivals))
 }
 
-// fars6 returns an IPv6 address of each reachable peer in the default network. Only a running agent supplies IPv6.Peers, so
-// fars6 falls back to the kernel's routes.
-func (f Facts) fars6() (out []far) {
+func (f *Facts) hostFacts6() *trace.Facts {
+	facts := f.hostFacts()
+	facts.IPv6, facts.Host = true, &f.IPv6.Snapshot
+	return facts
+}
+
+// convertToIPv6 turns a sample path into its IPv6 counterpart, and reports whether the host has a route for that.
+func (f *Facts) convertToIPv6(path *trace.Facts) bool {
+	v := &f.IPv6
+	path.UseIPv6(v.Prefix, netsetup.IPv6Gateway)
+	path.Host = &v.Snapshot
+	switch {
+	case path.Remote.Kind == api.TraceOutside:
+		path.Remote.Address, path.Port = outsider6[publish.Anyone], 443 // Other ports may be closed on purpose.
+		return v.InternetDev() != "" && path.Exit == nil
+	case path.SameNode:
+		return true
+	}
+	r := v.MainRoute(path.Remote.Address)
+	path.Tunnel.Device, path.PeerRoute = r.Dev, routes.Status{Device: r.Dev}
+	return r.Usable() && r.Ours()
+}
+
+// ipv6 reports what only IPv6 can lack. It omits what the earlier findings about IPv4 explain.
+func (j *judgement) ipv6() {
+	v := &j.f.IPv6
+	if h := v.Host; h.Code != "" {
+		j.warnFix(h.Code, j.f.Node, h.Message, h.Fix())
+		return
+	}
+	for _, c := range v.Lacking {
+		if !j.hasError(c.Who) {
+			found := apifinding.ForReport(LacksIPv6(c))
+			found.Origin = c.Reason
+			j.record(found)
+		}
+	}
+	for _, p := range v.only() {
+		j.exposed(p)
+	}
+	j.peers6()
+	j.recordAll(trace.HostDefaultRouteFindings(j.f.hostFacts6()))
+	for _, p := range v.IPv4Only {
+		j.ipv4Only(p)
+	}
+	for _, p := range v.Published {
+		packet := firewall.Packet{
+			In: v.InternetDev(), Src: outsider6[p.Reach()], Dst: v.Prefix.Addr(p.Address), Cluster: []netip.Prefix{v.Prefix.Prefix()},
+		}
+		if packet.In != "" && packet.Src.IsValid() {
+			j.portDropped(p, &v.Snapshot, packet)
+		}
+	}
+}
+
+// hasError reports whether an error about the subject has been found.
+func (j *judgement) hasError(subject string) bool {
+	return slices.ContainsFunc(j.found, func(f api.CheckFinding) bool { return f.Subject == subject && f.Severity == api.SeverityError })
+}
+
+// LacksIPv6 describes a running container without an IPv6 address.
+func LacksIPv6(c NoIPv6) cause.Finding {
+	return cause.Finding{
+		Code: cause.IPv6Container, Subject: c.Who, Message: fmt.Sprintf("container %s has no IPv6 address: %s", cmp.Or(c.Name, c.Who), c.Reason),
+		Mend: cmp.Or(c.Fix, cause.FixEndpoint(c.Who)), Severity: cause.Warning,
+	}
+}
+
+// peers6 reports the nodes that are reachable by IPv4 but not by IPv6.
+func (j *judgement) peers6() {
+	f := j.f
 	for _, p := range f.IPv6.Peers {
-		if p.Problem.Code == "" && f.Tunnel != "" {
-			out = append(out, far{p.sample(), f.Tunnel})
+		i := slices.IndexFunc(f.Peers, func(q Peer) bool { return q.Name == p.Name })
+		if p.Problem.Code == "" || i < 0 {
+			continue
 		}
-	}
-	if len(f.IPv6.Peers) > 0 {
-		return out
-	}
-	for _, p := range f.fars() {
-		addr := f.IPv6.Prefix.Addr(p.addr)
-		if device := f.subnetRoute6(addr); device != "" && f.networkOf(p.addr) == f.Network {
-			out = append(out, far{addr, device})
+		failsByIPv4 := f.Peers[i].Silent != "" || j.hasError(p.Name) || f.Peers[i].Monitor.RelayDown
+		if failsByIPv4 {
+			continue
 		}
+		from := f.Peers[i].Address.Addr()
+		arrivesByIPv4 := from.Is4() && f.Address.Addr().Is4() && len(f.Uplinks) > 0
+		if p.ClosedPort != 0 && arrivesByIPv4 {
+			handshake := f.toAgent(f.callFrom(from), "udp", p.ClosedPort)
+			if d, dropped := f.dropsInput(handshake); dropped {
+				p.Problem.Message = fmt.Sprintf("no IPv6 path to node %s: IPv6 needs the WireGuard tunnel, and %s drops its port %d/udp: %s", p.Name, d.Where, p.ClosedPort, d.Rule)
+				p.Problem = p.Problem.WithFix(d.Fix)
+			}
+		}
+		j.warnFix(p.Problem.Code, p.Name, p.Problem.Message, p.Problem.Fix())
 	}
-	return out
 }
 
-// subnetRoute6 returns the interface of the route to the node's subnet that contains an IPv6 address, or "" without such a route.
-func (f Facts) subnetRoute6(addr netip.Addr) string {
-	for _, r := range f.IPv6.Tables {
-		isSubnet := r.Dst.Bits() > f.IPv6.Prefix.Prefix().Bits()
-		if r.Type == unix.RTN_UNICAST && isSubnet && r.Dst.Contains(addr) {
-			return f.LinkName(r.Index)
-		}
+func (j *judgement) ipv4Only(p IPv4Only) {
+	fix := fmt.Sprintf("make it listen on [::]:%d", p.Port)
+	if p.ServesIPv4() && p.Reach() == publish.Anyone { // Publishing a private port on 0.0.0.0 would open it to everyone.
+		fix = fmt.Sprintf("publish the port for IPv4 only, with the label stellar.io/publish=0.0.0.0:%d:%d/%s", p.HostPort+p.Port-p.Container, p.Port, p.ProtocolName())
 	}
-	return ""
-}
-
-// uplink6 returns the interface of the host's IPv6 default route, or "" if no routing table has such a route.
-func (f Facts) uplink6() string {
-	if main := f.IPv6.Defaults(); len(main) > 0 {
-		return f.LinkName(main[0].Index)
-	}
-	for _, r := range f.IPv6.Tables {
-		if r.Type == unix.RTN_UNICAST && r.Dst.Bits() <= globalUnicastBits && r.Dst.Contains(outsider6) {
-			return f.LinkName(r.Index)
-		}
-	}
-	return ""
-}
-
-// globalUnicastBits is the prefix length of 2000::/3. Some hosts have a route to that prefix instead of a default
-// route.
-const globalUnicastBits = 3
-
-// outsider6 and neighbour6 are sample client addresses for evaluating firewall rules. The first is global, and the
-// second is private.
-var outsider6, neighbour6 = netip.MustParseAddr("2001:db8:77::77"), netip.MustParseAddr("fd77:7777:7777::77")
-
-// globalAddress returns a global IPv6 address of the host and the name of its uplink. Both are zero if no uplink has
-// such an address.
-func (f Facts) globalAddress() (netip.Addr, string) {
-	for _, a := range f.IPv6.Addrs {
-		if addr, name := a.Prefix.Addr(), f.LinkName(a.Index); addr.IsGlobalUnicast() && !addr.IsPrivate() && slices.Contains(f.Uplinks, name) {
-			return addr, name
-		}
-	}
-	return netip.Addr{}, ""
-}
-
-// forwarders6 returns the interfaces on which IPv6 packets of containers arrive.
-func (f Facts) forwarders6(guests []guest6) (names []string) {
-	for _, g := range guests {
-		names = append(names, g.device)
-	}
-	if len(guests) > 0 {
-		names = append(names, f.uplink6())
-		if slices.ContainsFunc(f.IPv6.Peers, func(p IPv6Peer) bool { return p.Problem.Code == "" }) {
-			names = append(names, f.Tunnel)
-		}
-	}
-	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+	j.warn(cause.IPv4Only, p.Who, fmt.Sprintf("%s in container %s listens on IPv4 only at port %d, so IPv6 clients of the published port %s are refused",
+		cmp.Or(p.Program, "a program"), p.container(), p.Port, p.Range), fix)
 }

@@ -14,9 +14,9 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/linux/procfs"
+	"stellar.io/stellar/routes"
 )
 
 // listenerTime limits the search for IPv4-only listeners, because reading one container's socket table can take tens of
@@ -35,68 +35,40 @@ func (c *collector) ipv6(ctx context.Context) (err error) {
 	if v.Links == nil {
 		return nil
 	}
+	err = v.ReadFilters(ctx)
 	for attempt := 1; ; attempt++ {
-		if err := c.kernel6(); err != nil {
-			v.Close()
-			v.Snapshot = host.Snapshot{}
-			return err
-		}
-		j := judgement{f: *c.f}
-		j.kernel6()
-		if c.f.AgentDown != "" || attempt == guardLooks || !slices.ContainsFunc(j.found, isRepairedByAgent) {
+		var routesErr error
+		v.Routes, routesErr = routes.LookIPv6(-1, c.g.Wants)
+		v.PathFindings = c.f.ipv6Findings()
+		if c.f.AgentDown != "" || attempt == guardLooks || !slices.ContainsFunc(v.PathFindings, isRepairedByAgent) {
+			err = errors.Join(err, routesErr)
 			break
 		}
 		if !chans.Sleep(ctx, settle) {
 			return ctx.Err()
 		}
+		if err := v.Refresh(); err != nil {
+			return err
+		}
 	}
-	err = v.ReadFilters(ctx)
-	if global, _ := c.f.globalAddress(); c.f.uplink6() == "" && !global.IsValid() {
+	if !c.f.hasIPv6Uplink() {
 		c.f.Doubts = append(c.f.Doubts, cause.LimitIPv6Uplink+"this host has no IPv6 uplink, so its containers reach the outside by IPv4 only")
 	}
 	return errors.Join(err, c.listeners6())
+}
+
+func (f *Facts) hasIPv6Uplink() bool {
+	global, _ := f.IPv6.GlobalAddress(f.Uplinks)
+	return global.IsValid() || f.IPv6.InternetDev() != ""
 }
 
 func isRepairedByAgent(f api.CheckFinding) bool {
 	return f.Code == cause.Forwarding || f.Code == cause.HostRoute || f.Code == cause.RouteMissing || f.Code == cause.Neighbour
 }
 
-// kernel6 reads the addresses, routes, neighbours and sysctls of the host and the containers.
-func (c *collector) kernel6() (err error) {
-	v := &c.f.IPv6
-	if err := v.Refresh(); err != nil {
-		return err
-	}
-	v.Forwarding, v.IgnoresRA, v.Routes = map[string]bool{}, map[string]bool{}, map[netip.Addr]string{}
-	guests := c.f.guests6()
-	for _, name := range c.f.forwarders6(guests) {
-		if on, known := v.Forwards(name); known {
-			v.Forwarding[name] = on
-		}
-	}
-	for _, name := range c.f.Uplinks {
-		forwards, _ := host.Sysctl("ipv6/conf/" + name + "/forwarding")
-		accepts, _ := host.Sysctl("ipv6/conf/" + name + "/accept_ra")
-		v.IgnoresRA[name] = accepts == "1" && forwards != "0"
-	}
-	var targets []netip.Addr
-	for _, p := range v.Peers[:min(len(v.Peers), samples)] {
-		targets = append(targets, p.sample())
-	}
-	for _, a := range targets {
-		route, err := c.conn.LookupRoute(nlx.Query{Dst: a})
-		if err != nil {
-			return err
-		}
-		v.Routes[a] = v.LinkName(route.Index)
-	}
-	return nil
-}
-
 // listeners6 finds the published ports that IPv6 clients can reach, but whose programs listen only on IPv4.
 func (c *collector) listeners6() error {
-	global, _ := c.f.globalAddress()
-	called := global.IsValid() || c.f.uplink6() != ""
+	called := c.f.hasIPv6Uplink()
 	deadline := time.Now().Add(listenerTime)
 	for _, in := range c.f.Insides {
 		ports := slices.DeleteFunc(slices.Clone(c.f.IPv6.Published), func(p Published) bool {

@@ -12,17 +12,22 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/base/ula"
+	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/testx/fakehost"
+	"stellar.io/stellar/routes"
 )
 
 // dualStack is healthy with IPv6 on, a global address and a default route.
 func dualStack() Facts {
 	f, prefix := healthy(), ula.From(netip.MustParsePrefix("fd12::/96"))
-	own, peer := prefix.Addr(f.Endpoints[0].Addr), IPv6Peer{Name: "b", Subnet: prefix.Subnet(f.Peers[0].Subnet)}
+	own := prefix.Addr(f.Endpoints[0].Addr)
+	onHost(&f).AddLink("wg", "wireguard", macX)
 	f.Tunnel, f.IPv6 = "wg", IPv6{
-		Prefix: prefix, Peers: []IPv6Peer{peer}, Filters: f.Filters, FiltersRead: true,
-		Forwarding: map[string]bool{"eth0": true, "stellar0": true, "wg": true}, Routes: map[netip.Addr]string{own: "stellar0", peer.sample(): "wg"},
+		Prefix: prefix, Peers: []IPv6Peer{{Name: "b"}}, Filters: f.Filters, FiltersRead: true,
+		Routes:  []routes.Status{{Kind: routes.Via, Destination: prefix.Subnet(f.Peers[0].Subnet), Device: "wg", Node: "b", State: routes.OK}},
+		Sysctls: host.Sysctls{ForwardsIPv6: true},
 	}
 	f.IPv6.Family, f.IPv6.Rules = unix.AF_INET6, f.Rules
 	f.IPv6.Links, f.IPv6.Addrs = f.Links, []nlx.Addr{{Index: 2, Prefix: netip.MustParsePrefix("2001:db8::1/64")}}
@@ -31,6 +36,7 @@ func dualStack() Facts {
 		{Route: nlx.Route{Dst: netip.MustParsePrefix("::/0"), Index: 2, Type: unix.RTN_UNICAST}, Table: unix.RT_TABLE_MAIN},
 		{Route: nlx.Route{Dst: netip.PrefixFrom(own, 128), Index: 3, Type: unix.RTN_UNICAST}, Table: unix.RT_TABLE_MAIN},
 	}
+	fakehost.Of(&f.IPv6.Snapshot).AddRoute(f.IPv6.Routes[0].Destination.String() + " dev wg proto stellar")
 	return f
 }
 
@@ -62,11 +68,14 @@ func TestJudgeIPv6(t *testing.T) {
 		{"a home network with a unique local prefix", func(f *Facts) { noDefault(f); f.IPv6.Addrs[0].Prefix = netip.MustParsePrefix("fd99::1/64") }, "", ""},
 		{"a global address on another program's bridge", func(f *Facts) { noDefault(f); f.IPv6.Addrs[0].Index = 9 }, "", ""},
 		{"lost default route", noDefault, cause.DefaultRoute, "advertisements to eth0"},
-		{"advertisements ignored", func(f *Facts) { noDefault(f); f.IPv6.IgnoresRA = map[string]bool{"eth0": true} }, cause.DefaultRoute, "with the next advertisement"},
+		{"advertisements ignored", func(f *Facts) { noDefault(f); f.IPv6.Sysctls.IgnoresRA = map[string]bool{"eth0": true} }, cause.DefaultRoute, "with the next advertisement"},
 		{"a disabled host explains its containers", func(f *Facts) {
 			f.IPv6.Host, f.IPv6.Lacking = cause.Finding{Code: cause.IPv6Host, Mend: "enable it"}, []NoIPv6{{Who: "default/a1"}}
 		}, cause.IPv6Host, "enable it"},
-		{"tunnel does not forward", func(f *Facts) { f.IPv6.Forwarding["wg"] = false }, cause.Forwarding, cause.FixRestart()},
+		{"tunnel does not forward", func(f *Facts) {
+			f.IPv6.Sysctls.ForwardsIPv6 = false
+			link(f, "eth0").IPv6.ForceForwarding, link(f, "stellar0").IPv6.ForceForwarding = true, true
+		}, cause.Forwarding, cause.FixRestart()},
 		{"no neighbour entry", func(f *Facts) { f.IPv6.Neighbours = nil }, cause.Neighbour, "repair default/a1"},
 		{"a container that has just ended", func(f *Facts) {
 			f.IPv6.Neighbours = nil
@@ -76,11 +85,11 @@ func TestJudgeIPv6(t *testing.T) {
 			listener("[::]:5432:5432")(f)
 			f.IPv6.Published, f.IPv6.IPv4Only = []Published{f.IPv6.IPv4Only[0].Published}, nil
 		}, cause.PortOpen, "need no published port"},
-		{"no route to the peer", func(f *Facts) { f.IPv6.Routes[f.IPv6.Peers[0].sample()] = "eth0" }, cause.RouteMissing, cause.FixRoutes},
+		{"no route to the peer", func(f *Facts) { f.IPv6.Routes[0].State = routes.Missing }, cause.RouteMissing, cause.FixRoutes},
 		{"no masquerade", func(f *Facts) { f.IPv6.Filters = firewall.Ruleset{} }, cause.Masquerade, cause.FixRestart()},
 		{"no path", noPath, cause.IPv6Peer, "open it"},
 		{"no path to a silent peer", func(f *Facts) { noPath(f); f.Peers[0].Silent = "refused" }, cause.AgentDown, cause.FixPeerAgent("b")},
-		{"everything dropped", ip6tables("-A FORWARD -j DROP"), cause.ForwardDrop, "-i wg -o stellar0 -s fd12::/96 -d fd12::/96 -j ACCEPT"},
+		{"everything dropped", ip6tables("-A FORWARD -j DROP"), cause.ForwardDrop, "-d fd12::/96 -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT"},
 		{"egress dropped", ip6tables("-A FORWARD -o eth0 -j DROP"), cause.ForwardDrop, "-i eth0 -o stellar0 -d fd12::/96 -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT"},
 		{"egress limited on purpose", ip6tables("-A FORWARD -p tcp -m tcp --dport 443 -j ACCEPT\n-A FORWARD -o eth0 -j DROP"), "", ""},
 		{"IPv4 only", listener("8080:80"), cause.IPv4Only, "stellar.io/publish=0.0.0.0:8080:80/tcp"},

@@ -217,7 +217,7 @@ func (f Facts) mayDropCalls() bool {
 	tcp.Protocol, tcp.Port = "tcp", f.Address.Port()
 	udp.Protocol, udp.Port = "udp", f.TunnelPort
 	var found []firewall.Finding
-	for _, hook := range arrived.hooks {
+	for _, hook := range inputHooks {
 		found = slices.Concat(found, f.Filters.Judge(hook, tcp), f.Filters.Judge(hook, udp))
 	}
 	return len(found) > 0

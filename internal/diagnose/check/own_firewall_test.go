@@ -75,7 +75,7 @@ func TestServerInspectsOwnFirewall(t *testing.T) {
 	} {
 		f := serverOf(tt.home)
 		withUFW(t, tt.rules...)(&f)
-		found := Judge(f)
+		found := evaluate(f)
 		if got := strings.Join(codes(found), ", "); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 			continue
@@ -94,7 +94,7 @@ func TestEachBanIsNamed(t *testing.T) {
 		f.Peers = append(f.Peers, Peer{Name: name, BehindNAT: true, Asked: true, Silent: "no connection", From: netip.MustParseAddr(from)})
 	}
 	iptablesRules("*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -s 198.51.100.7/32 -j DROP\n-A INPUT -s 198.51.100.8/32 -j DROP\nCOMMIT\n")(&f)
-	if got := codesOf(Judge(f)); !slices.Equal(got, []string{cause.PortFiltered, cause.PortFiltered}) {
+	if got := codesOf(evaluate(f)); !slices.Equal(got, []string{cause.PortFiltered, cause.PortFiltered}) {
 		t.Errorf("got %v", got)
 	}
 }

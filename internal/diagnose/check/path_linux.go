@@ -27,7 +27,7 @@ func (c *collector) paths(ctx context.Context) error {
 	}
 	var group sync.WaitGroup
 	defer group.Wait()
-	for i := range c.f.Peers[:min(len(c.f.Peers), samples)] {
+	for i := range c.f.Peers[:min(len(c.f.Peers), maxSamples)] {
 		p := &c.f.Peers[i]
 		if !p.Address.Addr().Is4() || p.Silent != "" || p.Tunnel {
 			continue

@@ -49,9 +49,12 @@ func (f Facts) toAgent(packet firewall.Packet, protocol string, port uint16) fir
 	return packet
 }
 
+// inputHooks are passed by a packet for this host.
+var inputHooks = []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "input"}}
+
 // dropsInput returns the rule that certainly drops a packet for this host.
 func (f Facts) dropsInput(packet firewall.Packet) (firewall.Finding, bool) {
-	for _, hook := range arrived.hooks {
+	for _, hook := range inputHooks {
 		for _, d := range f.Filters.Judge(hook, packet) {
 			if d.Certain {
 				return d, true

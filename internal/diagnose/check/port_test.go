@@ -46,7 +46,7 @@ func TestPeersFixOpensTunnel(t *testing.T) {
 	f := healthy()
 	f.TunnelPort = 51820
 	denying()(&f)
-	if found := Judge(f); len(found) != 1 || !strings.Contains(found[0].Mend, "-p tcp --dport 9640") || !strings.Contains(found[0].Mend, "-p udp --dport 51820") {
+	if found := evaluate(f); len(found) != 1 || !strings.Contains(found[0].Mend, "-p tcp --dport 9640") || !strings.Contains(found[0].Mend, "-p udp --dport 51820") {
 		t.Errorf("%+v", found)
 	}
 }
@@ -67,9 +67,10 @@ func TestClientPaths(t *testing.T) {
 	} {
 		f := healthy()
 		f.Tunnel, f.TunnelPort, f.DNS = "wg0", 9640, f.Gateway
+		onHost(&f).AddLink("wg0", "wireguard", macX)
 		f.Clients = []Client{{Name: "laptop", Addr: netip.MustParseAddr("172.16.0.9"), Connected: tt.connected}}
 		tt.change(&f)
-		if got := codesOf(Judge(f)); !slices.Equal(got, tt.want) {
+		if got := codesOf(evaluate(f)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}
 	}

@@ -34,14 +34,14 @@ func TestFailedProbes(t *testing.T) {
 		want   []string
 	}{
 		"no cause":           {func(*Facts) {}, []string{cause.DNSUnreachable, cause.PacketsLost}},
-		"forwarding is off":  {func(f *Facts) { f.Forwarding["eth0"] = false }, []string{cause.Forwarding, cause.DNSUnreachable}},
+		"forwarding is off":  {func(f *Facts) { setForwarding(f, "eth0", 0) }, []string{cause.Forwarding, cause.DNSUnreachable}},
 		"an optional module": {func(f *Facts) { f.Machine.Missing = []feature.Missing{{Feature: feature.Socket}} }, []string{cause.DNSUnreachable, cause.PacketsLost, cause.Kernel}},
 		"an unrelated one":   {func(f *Facts) { f.Machine.Ptrace = "denied" }, []string{cause.DNSUnreachable, cause.PacketsLost, cause.Ptrace}},
 	} {
 		f := healthy()
 		f.Probes = []Probe{toPeer, toDNS}
 		tt.change(&f)
-		if got := codesOf(Judge(f)); !slices.Equal(got, tt.want) {
+		if got := codesOf(evaluate(f)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}
 	}
@@ -82,12 +82,12 @@ func TestUnsentProbes(t *testing.T) {
 		"to a peer":        {Unsent{Peer: "b"}, func(*Facts) {}, []string{cause.NotProbed}},
 		"excused":          {Unsent{Excused: true}, func(*Facts) {}, nil},
 		"beside a warning": {Unsent{}, func(f *Facts) { f.Machine.Ptrace = "denied" }, []string{cause.Ptrace, cause.NotProbed}},
-		"beside an error":  {Unsent{}, func(f *Facts) { f.Forwarding["eth0"] = false }, []string{cause.Forwarding}},
+		"beside an error":  {Unsent{}, func(f *Facts) { setForwarding(f, "eth0", 0) }, []string{cause.Forwarding}},
 	} {
 		f := healthy()
 		f.Unsent = []Unsent{tt.unsent}
 		tt.change(&f)
-		if got := codesOf(Judge(f)); !slices.Equal(got, tt.want) {
+		if got := codesOf(evaluate(f)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}
 	}
@@ -98,8 +98,8 @@ func TestReadOnlyDiskWithoutAgent(t *testing.T) {
 	t.Parallel()
 	f := healthy()
 	f.AgentDown, f.Machine.ReadOnly, f.Machine.DirProblem = "no socket", true, "others may read it"
-	f.Routes[0].Path, f.Routes[0].State, f.Routes[0].Gateway, f.Ways = routes.Tunnel, routes.NotAdjacent, netip.Addr{}, nil
-	if got := codesOf(Judge(f)); !slices.Equal(got, []string{cause.DataDir, cause.AgentDown}) {
+	f.Routes[0].Path, f.Routes[0].State, f.Routes[0].Gateway, f.Routes[0].Device = routes.Tunnel, routes.NotAdjacent, netip.Addr{}, ""
+	if got := codesOf(evaluate(f)); !slices.Equal(got, []string{cause.DataDir, cause.AgentDown}) {
 		t.Error(got)
 	}
 }
@@ -161,7 +161,7 @@ func TestBridgeEntryOfChosenMAC(t *testing.T) {
 	uplink, _ := f.Link("eth0")
 	f.MACs = map[netip.Addr]string{f.Endpoints[0].Addr: macX}
 	f.FDB = []netlink.Neigh{{MasterIndex: bridge.Index, LinkIndex: uplink.Index, State: unix.NUD_NOARP, HardwareAddr: mac(macX)}}
-	if found := Judge(f); len(found) != 1 || found[0].Mend != cause.FixFDB(macX, f.Endpoints[0].HostIfname) {
+	if found := evaluate(f); len(found) != 1 || found[0].Mend != cause.FixFDB(macX, f.Endpoints[0].HostIfname) {
 		t.Errorf("%+v", found)
 	}
 }
@@ -178,7 +178,7 @@ func TestUnwritableDisk(t *testing.T) {
 		m.DataDir, m.Mount = "/srv/stellar", "/srv"
 		f.Machine, f.Server = m, true
 		f.Status = []api.Check{{Name: api.CheckLeader, State: api.Warn}, {Name: cause.CheckStore, State: api.Err}}
-		if found := Judge(f); len(found) != 1 || !strings.Contains(found[0].Mend, want) {
+		if found := evaluate(f); len(found) != 1 || !strings.Contains(found[0].Mend, want) {
 			t.Errorf("want %s: %+v", want, found)
 		}
 	}
@@ -189,7 +189,7 @@ func TestAdvertisesAnotherOwnAddress(t *testing.T) {
 	for listen, want := range map[string][]string{"198.51.100.1:9640": {cause.NodeAddress}, "0.0.0.0:9640": nil} {
 		f := healthy()
 		f.Advertised, f.Listen = f.Address, netip.MustParseAddrPort(listen)
-		if got := codesOf(Judge(f)); !slices.Equal(got, want) {
+		if got := codesOf(evaluate(f)); !slices.Equal(got, want) {
 			t.Errorf("listening at %s: %v", listen, got)
 		}
 	}
@@ -199,7 +199,7 @@ func TestSettingMatchesNoAddress(t *testing.T) {
 	t.Parallel()
 	f := healthy()
 	f.Unmatched = map[string]hostport.Local{"metrics-listen": {Interface: "eth7"}}
-	found := Judge(f)
+	found := evaluate(f)
 	if len(found) != 1 || found[0].Code != cause.NodeAddress || !strings.Contains(found[0].Message, "matches eth7, the value of the setting metrics-listen") {
 		t.Errorf("findings: %+v", found)
 	}

@@ -70,7 +70,7 @@ func TestJudgePublished(t *testing.T) {
 			tt.change(&f)
 		}
 		var codes []string
-		found := Judge(f)
+		found := evaluate(f)
 		for _, x := range found {
 			codes = append(codes, x.Code)
 		}

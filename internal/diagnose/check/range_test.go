@@ -23,7 +23,7 @@ func TestNamedNetworkOverlaps(t *testing.T) {
 		f.Others, f.Own, f.Subnets = []netip.Prefix{p("10.99.0.0/16")}, []netip.Prefix{p("10.99.0.0/26")}, []netip.Prefix{f.Subnet}
 		f.Peers[0].Others = []netip.Prefix{p("10.99.0.64/26")}
 		change(&f)
-		if got := Judge(f); len(got) != 1 || !strings.Contains(got[0].Message, want) {
+		if got := evaluate(f); len(got) != 1 || !strings.Contains(got[0].Message, want) {
 			t.Errorf("got %+v, want one finding with %q", got, want)
 		}
 	}

@@ -31,7 +31,7 @@ func healthyRouted() Facts {
 		Owner: ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: "a2", Interface: "eth0"},
 		Addr:  netip.MustParseAddr("172.16.0.1"), Ifname: "eth0", HostIfname: "vethy", HostIndex: 5, Up: true,
 	})
-	f.Forwarding = map[string]bool{"eth0": true, "vethx": true, "vethy": true}
+	setForwarding(&f, "vethy", 1)
 	f.Tables, f.MACs = f.Tables[1:], map[netip.Addr]string{}
 	for _, e := range f.Endpoints {
 		f.MACs[e.Addr] = netsetup.MACFor(e.Addr).String()
@@ -90,7 +90,7 @@ func TestJudgeRouted(t *testing.T) {
 			f.Neighbours[1].HardwareAddr, f.MACs[netip.MustParseAddr("172.16.0.1")] = mac(macB), macB
 		}, "", ""},
 		{"neighbour learned", func(f *Facts) { f.Neighbours[1].State, f.Neighbours[1].HardwareAddr = unix.NUD_STALE, mac(macB) }, "", ""},
-		{"forwarding", func(f *Facts) { f.Forwarding["vethy"] = false }, cause.Forwarding, "vethy"},
+		{"forwarding", func(f *Facts) { setForwarding(f, "vethy", 0) }, cause.Forwarding, "vethy"},
 		{"forward policy", iptablesRules("*filter\n:FORWARD DROP [0:0]\nCOMMIT\n"), cause.ForwardDrop, ""},
 		{"a rule between containers", iptablesRules("*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i vethx -o vethy -j DROP\nCOMMIT\n"), cause.ForwardDrop, "172.16.0.2 to 172.16.0.1"},
 	} {

@@ -8,26 +8,14 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/routes"
 )
 
-// silentPeer reports why a peer's agent does not answer. onLink is true if the peer's host answers ARP.
-//
-// The cause follows from two observations. The first is whether the machine is alive: it answers ARP, or the liveness
-// monitor reaches it through the tunnel. The second is how the agent's TCP port responds. Despite its name, p.Closed
-// means that the port does not respond at all.
-//
-//	machine  TCP port            cause
-//	alive    no response         a firewall
-//	alive    connection refused  the agent is stopped
-//	silent   no response         the machine is off, disconnected or at another address
-//	silent   connection refused  the agent is stopped and has not set up its tunnel
-//
-// A peer behind a NAT has no port to dial, so only the machine's response counts. A rule of this host's own firewall
-// takes precedence over all these causes.
+// silentPeer reports why a peer's agent does not answer. onLink is true if the peer's host answers ARP. A rule of this
+// host's own firewall takes precedence over the causes that trace.SilentPeer names.
 func (j *judgement) silentPeer(p Peer, onLink bool) {
 	tunnelDown := j.f.tunnelDown(p)
-	alive := onLink || p.Monitor.State == monitor.Alive && !tunnelDown
 	serverDown := p.BehindNAT && !j.f.canAsk(p) && !tunnelDown
 	relayDown := p.Monitor.RelayDown && !p.Address.IsValid()
 	rule, blocked := j.f.ruleBlockingAgent(p)
@@ -38,58 +26,14 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 		// This host's firewall keeps the peer from connecting, and the ports check names the rule.
 	case serverDown, relayDown:
 		// The server or relay that leads to this peer is down, and has its own finding.
-	case p.Closed && alive:
-		how, report := "by the tunnel", j.warn
-		if onLink {
-			how = "on the link"
-		}
-		message := fmt.Sprintf("node %s answers %s, but not at %s (tcp): a firewall on one of the nodes or between them probably blocks the port", p.Name, how, p.Address)
-		if p.Voter && j.f.leaderless() {
-			message, report = message+"; so this node has no leader", j.error
-		}
-		report(cause.PortFiltered, p.Name, message, fmt.Sprintf("on node %s: stellar check; if that finds no cause, open %d/tcp in the provider's firewall", p.Name, p.Address.Port()))
-	case p.Closed:
-		what := fmt.Sprintf("does not answer at %s (tcp)", p.Address)
-		if tunnelDown {
-			what = fmt.Sprintf("answers neither at %s (tcp) nor by the tunnel", p.Address)
-		}
-		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s %s: the machine is off or has another address, its uplink is down, or %s%s", p.Name, what, p.firewallCause(), j.f.relayed(p)),
-			cause.FixPeer(p.Name)+p.movedMend())
-	case p.Calling.IsValid():
-		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("the handshakes of node %s arrive from %s, but neither its agent nor the tunnel answers: a firewall on one of the nodes or between them drops the packets", p.Name, p.Calling),
-			cause.FixPacketsLost(p.Name))
-	case p.BehindNAT && tunnelDown:
-		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s, which is behind a NAT, answers neither by its agent nor by the tunnel: the machine is off, its uplink is down, or a provider's firewall drops its packets", p.Name), cause.FixPeer(p.Name))
-	case p.BehindNAT && alive:
-		j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the machine of node %s answers by the tunnel, its agent does not: it is stopped, or a firewall keeps it from the servers' port; its containers keep their networks", p.Name), cause.FixPeerAgent(p.Name))
 	default:
-		j.refusingPeer(p, tunnelDown)
+		j.recordAll(trace.SilentPeer{
+			Name: p.Name, Address: p.Address, Reason: p.Silent, PortSilent: p.Closed, Calling: p.Calling,
+			OnLink: onLink, Alive: onLink || p.Monitor.State == monitor.Alive && !tunnelDown, TunnelDown: tunnelDown,
+			BehindNAT: p.BehindNAT, CannotDial: p.CannotDial, BlocksLeader: p.Voter && j.f.leaderless(),
+			Relayed: j.f.relayed(p), MovedFix: p.movedMend(),
+		}.Findings())
 	}
-}
-
-// refusingPeer reports a peer whose machine refuses the connection to its agent, or lets it hang.
-//
-// A ban by fail2ban refuses connections too. It is a likely cause if this node is behind a NAT, because all machines of
-// a home share one public address. Only the peer can tell a ban from a stopped agent.
-func (j *judgement) refusingPeer(p Peer, tunnelDown bool) {
-	reason, fix := p.Silent, cause.FixPeerAgent(p.Name)
-	if p.CannotDial && !p.BehindNAT {
-		reason += "; the agent is stopped, or " + p.firewallCause()
-		fix = fmt.Sprintf("on node %s: stellar check", p.Name)
-	}
-	if tunnelDown {
-		j.error(cause.AgentDown, p.Name, fmt.Sprintf("the agent of node %s does not answer at %s, and its tunnel is down: %s%s", p.Name, p.Address, reason, j.f.relayed(p)), fix+p.movedMend())
-		return
-	}
-	j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the agent of node %s does not answer: %s; its containers keep their networks", p.Name, reason), fix)
-}
-
-// firewallCause says how a firewall can silence a peer that this node dials, as the last item of a list of causes.
-func (p Peer) firewallCause() string {
-	if p.CannotDial {
-		return fmt.Sprintf("the firewall of node %s closes the port or bans this node's public address", p.Name)
-	}
-	return "a firewall closes the port"
 }
 
 // movedMend returns extra advice to append to a suggested fix. A server may be unreachable because its address has
@@ -118,19 +62,14 @@ func (f Facts) canAsk(p Peer) bool {
 	return !p.CannotDial || slices.ContainsFunc(f.Peers, isWorkingServer)
 }
 
-// relayed lists the unreachable nodes that depend on the given relay, as text to append to a message. It returns "" if
-// there are none.
-func (f Facts) relayed(relay Peer) string {
-	var names []string
+// relayed returns the unreachable nodes that depend on a relay.
+func (f Facts) relayed(relay Peer) (names []string) {
 	for _, p := range f.Peers {
 		if p.Monitor.Relay == relay.Name && p.Monitor.State != monitor.Alive {
 			names = append(names, p.Name)
 		}
 	}
-	if len(names) == 0 {
-		return ""
-	}
-	return "; it is the relay to " + strings.Join(names, ", ")
+	return names
 }
 
 // tunnels reports the problems of the paths to nodes on other links. It blames a silent tunnel on blocked UDP only if
@@ -158,7 +97,7 @@ func (j *judgement) silentTunnel(t cause.Finding) {
 			return
 		}
 		t = j.f.beyondOwnFirewall(t, p)
-		t.Message += j.f.relayed(p)
+		t.Message += trace.RelayNote(j.f.relayed(p))
 	}
 	if j.f.leaderless() {
 		t.Message += "; if that node has rebooted, its tunnels return with the leader"

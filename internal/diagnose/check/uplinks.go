@@ -8,9 +8,29 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
+
+// uplinks reports an uplink that is down, or whose MTU is below that of containers.
+func (j *judgement) uplinks() {
+	f := &j.f
+	byDefault, _ := f.DefaultLink()
+	var tooLarge []string
+	largest := 0
+	for _, e := range slices.Concat(f.Endpoints, f.Beside) {
+		if l, _ := f.Link(e.HostIfname); l.MTU > byDefault.MTU {
+			tooLarge, largest = appendOnce(tooLarge, f.nameOf(e.Owner.Namespace+"/"+e.Owner.ID)), max(largest, l.MTU)
+		}
+	}
+	for _, found := range trace.UplinkFindings(f.hostFacts(), largest) {
+		if found.Code == cause.PathMTU {
+			found = affecting(found, "container", tooLarge)
+		}
+		j.record(found)
+	}
+}
 
 // SourceRouted is a port that is published on a host address with source-based routing: a policy rule selects a
 // separate routing table for packets from that address.
@@ -75,7 +95,7 @@ func (j *judgement) sourceRouting() {
 		})
 		port := fmt.Sprintf("the published port %s of container %s", s.Port.Range, s.Port.Who)
 		switch {
-		case !f.Forwarding[s.Uplink]: // Disabled forwarding has its own finding.
+		case f.ForwardingOff(s.Uplink): // Disabled forwarding has its own finding.
 		case s.Reply.Err != nil || s.Reply.Index != uplink.Index:
 			if ownMarks {
 				continue

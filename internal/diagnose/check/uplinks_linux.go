@@ -1,7 +1,6 @@
 package check
 
 import (
-	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/internal/base/publish"
@@ -11,14 +10,10 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// remoteClient is a sample address that only a default route should match. It is from the benchmarking range of RFC
-// 2544.
-var remoteClient = netip.MustParseAddr("198.18.77.77")
-
 // The sourceRouting step fills in Facts.SourceRouted. It looks for uplinks that have their own routing table, selected
 // by a rule such as `from ADDRESS lookup TABLE`. For each one, it picks a published port and asks the kernel how a
 // request and its reply would be routed.
-func (c *collector) sourceRouting() error {
+func (c *collector) sourceRouting() {
 	f := c.f
 	h, links := f.uplinkHost()
 	routes := h.SourceRoutes(links)
@@ -46,14 +41,8 @@ func (c *collector) sourceRouting() error {
 		if hostLink.MasterIndex != 0 {
 			hostLink.Index = hostLink.MasterIndex
 		}
-		var err error
-		if s.Request, err = c.conn.LookupRoute(nlx.Query{Dst: s.Port.Address, Src: remoteClient, In: a.Link.Index, Mark: mark}); err != nil {
-			return err
-		}
-		if s.Reply, err = c.conn.LookupRoute(nlx.Query{Dst: remoteClient, Src: s.Port.Address, In: hostLink.Index, Mark: mark}); err != nil {
-			return err
-		}
+		s.Request = f.Route(nlx.Query{Dst: s.Port.Address, Src: remoteClient, In: a.Link.Index, Mark: mark}).Lookup
+		s.Reply = f.Route(nlx.Query{Dst: remoteClient, Src: s.Port.Address, In: hostLink.Index, Mark: mark}).Lookup
 		f.SourceRouted = append(f.SourceRouted, s)
 	}
-	return nil
 }

@@ -26,7 +26,7 @@ func TestUses(t *testing.T) {
 		{Addr: addr("172.20.1.5"), How: "a name server", Via: addr("192.0.2.254"), Device: "eth0"},
 		{Addr: addr("172.21.1.5"), Route: prefix("172.21.0.0/16")}, {Addr: addr("172.16.4.9")}, {Addr: addr("10.1.1.1")},
 	}}
-	found := Judge(f)
+	found := evaluate(f)
 	if got := codes(found); !slices.Equal(got, []string{"range-overlap 172.20.1.5"}) {
 		t.Fatal(got)
 	}
@@ -42,7 +42,7 @@ func TestUsesInRemovedSubnet(t *testing.T) {
 		Member: true, Network: prefix("172.16.0.0/12"), Subnets: []netip.Prefix{prefix("172.16.4.0/22")}, Saved: []netip.Prefix{prefix("172.31.240.0/26")},
 		Uses: []inuse.Use{{Addr: addr("172.31.240.2")}, {Addr: addr("172.31.240.3"), NameServer: true}, {Addr: addr("172.31.240.66")}},
 	}
-	if got := codes(Judge(f)); !slices.Equal(got, []string{"range-overlap 172.31.240.3", "range-overlap 172.31.240.66"}) {
+	if got := codes(evaluate(f)); !slices.Equal(got, []string{"range-overlap 172.31.240.3", "range-overlap 172.31.240.66"}) {
 		t.Error(got)
 	}
 }
@@ -56,11 +56,11 @@ func TestClosedPeer(t *testing.T) {
 		Member: true, Peers: []Peer{{Name: "b", Address: at, Asked: true, Silent: "timeout", Closed: true}},
 		Answers: map[netip.Addr][]string{at.Addr(): {"02:00:00:00:00:02"}}, Status: []api.Check{{Name: api.CheckLeader, State: api.Warn, Reason: "no leader"}},
 	}
-	if got := codes(Judge(f)); !slices.Equal(got, []string{"port-filtered b"}) {
+	if got := codes(evaluate(f)); !slices.Equal(got, []string{"port-filtered b"}) {
 		t.Error(got)
 	}
 	f.Peers[0].Closed = false // its agent has ended
-	if got := codes(Judge(f)); !slices.Equal(got, []string{"no-leader raft", "agent-down b"}) {
+	if got := codes(evaluate(f)); !slices.Equal(got, []string{"no-leader raft", "agent-down b"}) {
 		t.Error(got)
 	}
 }

@@ -15,7 +15,6 @@ import (
 // Router makes the routing decisions of a namespace. *nlx.Conn implements it.
 type Router interface {
 	LookupRoute(nlx.Query) (nlx.Lookup, error)
-	LookupNextHop(netip.Addr) (nlx.Lookup, error)
 }
 
 // Route is a routing decision. The zero value means that no lookup was possible.
@@ -91,14 +90,6 @@ func (s *Snapshot) RouteFrom(dev string, src, dst netip.Addr) Route {
 	return s.Route(nlx.Query{Dst: dst, Src: src, In: l.Index})
 }
 
-// RouteToNextHop returns the route by which the kernel would reach addr as another route's gateway.
-func (s *Snapshot) RouteToNextHop(addr netip.Addr) Route {
-	if !addr.IsValid() {
-		return Route{}
-	}
-	return s.routeOf(s.Router.LookupNextHop(addr))
-}
-
 // MainRoute returns the route that the main table has for an address, whatever the policy rules say.
 func (s *Snapshot) MainRoute(dst netip.Addr) Route {
 	best := nlx.Lookup{Err: unix.ENETUNREACH}
@@ -113,6 +104,23 @@ func (s *Snapshot) MainRoute(dst netip.Addr) Route {
 	}
 	return s.routeOf(best, nil)
 }
+
+// InternetDev returns the interface of the preferred default route, or "" if no table has one. A route to a large part
+// of the internet counts too: a VPN uses two halves, and some hosts have only 2000::/3.
+func (s *Snapshot) InternetDev() string {
+	if l, ok := s.DefaultLink(); ok {
+		return l.Name
+	}
+	for _, r := range s.Tables {
+		isLarge := r.Dst.Bits() <= 1 || r.Dst == globalUnicast
+		if r.Type == unix.RTN_UNICAST && isLarge {
+			return s.LinkName(r.Index)
+		}
+	}
+	return ""
+}
+
+var globalUnicast = netip.MustParsePrefix("2000::/3")
 
 func (s *Snapshot) routeOf(answer nlx.Lookup, err error) Route {
 	if err != nil {

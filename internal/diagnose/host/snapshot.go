@@ -46,6 +46,8 @@ type Sysctls struct {
 	RPFilter        int  // net.ipv4.conf.all.rp_filter
 	ForwardsIPv6    bool // net.ipv6.conf.all.forwarding
 	BridgeNetfilter bool // net.bridge.bridge-nf-call-iptables
+	// IgnoresRA has the interfaces with a global IPv6 address that ignore router advertisements, because they forward.
+	IgnoresRA map[string]bool
 }
 
 // index makes the cost of a snapshot's accessors independent of the number of containers.
@@ -136,6 +138,17 @@ func (s *Snapshot) LinkWith(addr netip.Addr) string {
 		}
 	}
 	return ""
+}
+
+// GlobalAddress returns a public address of one of the interfaces, and that interface. nil stands for all interfaces.
+func (s *Snapshot) GlobalAddress(devs []string) (netip.Addr, string) {
+	for _, a := range s.Addrs {
+		addr, dev := a.Prefix.Addr(), s.LinkName(a.Index)
+		if addr.IsGlobalUnicast() && !addr.IsPrivate() && (devs == nil || slices.Contains(devs, dev)) {
+			return addr, dev
+		}
+	}
+	return netip.Addr{}, ""
 }
 
 // Forwards reports whether the namespace forwards the packets that arrive on an interface. known is false if the

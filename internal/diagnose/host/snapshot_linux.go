@@ -62,6 +62,13 @@ func (s *Snapshot) readSysctls() error {
 		RPFilter:        number("ipv4/conf/all/rp_filter"),
 		ForwardsIPv6:    number("ipv6/conf/all/forwarding") != 0,
 		BridgeNetfilter: number("bridge/bridge-nf-call-iptables") == 1,
+		IgnoresRA:       map[string]bool{},
+	}
+	for _, a := range s.Addrs {
+		if addr, dev := a.Prefix.Addr(), s.LinkName(a.Index); addr.Is6() && addr.IsGlobalUnicast() {
+			conf := "ipv6/conf/" + dev
+			s.Sysctls.IgnoresRA[dev] = number(conf+"/accept_ra") == 1 && number(conf+"/forwarding") != 0
+		}
 	}
 	return nil
 }

@@ -6,41 +6,50 @@ import (
 	"slices"
 	"time"
 
+	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/arp"
-	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// arpWait is how long answers to one ARP request are waited for; two machines with
-// one address both answer within milliseconds.
-const arpWait = 300 * time.Millisecond
+// arpWaits has the timeout of each attempt.
+var arpWaits = []time.Duration{150 * time.Millisecond, 300 * time.Millisecond, 450 * time.Millisecond}
 
-// whoHas asks the link for the hardware addresses of a, once without and, if nobody
-// answers, once with a sender's address. asked is false where that is not possible:
-// nothing follows from the silence then.
-func whoHas(ctx context.Context, l nlx.Link, a, own netip.Addr) (answers []string, asked bool) {
-	for _, from := range []netip.Addr{netip.IPv4Unspecified(), own} {
-		if !from.Is4() {
-			continue
-		}
-		found, err := arp.Query{Index: l.Index, Targets: []netip.Addr{a}, From: from, Waits: []time.Duration{arpWait}}.WhoHas(ctx)
-		if err != nil {
-			return nil, false
-		}
-		if len(found[a]) > 0 {
-			return found[a], true
+// arpLinger is how long a second machine with the same address may answer later than the first.
+const arpLinger = 40 * time.Millisecond
+
+// WhoHas sends ARP requests on an uplink, and returns the MAC addresses that answer for each target. own is this node's
+// address, which may be a target. The error is errors.ErrUnsupported if the uplink is not Ethernet.
+//
+// subnets has the subnet of each target that is a node. If all answers for a node also come for the gateway in its
+// subnet, they are interfaces of that one machine, and only the first is returned.
+func WhoHas(
+	ctx context.Context, s *host.Snapshot, dev string, own netip.Addr, targets []netip.Addr, subnets map[netip.Addr]netip.Prefix,
+) (map[netip.Addr][]string, error) {
+	l, _ := s.Link(dev)
+	if addrs := s.AddrsOf(dev); len(addrs) > 0 && !s.HasAddress(dev, own) {
+		own = addrs[0].Addr() // A neighbour's reverse path filter would drop a request from another link's address.
+	}
+	query := arp.Query{Index: l.Index, Targets: targets, From: own, Waits: arpWaits, Linger: arpLinger}
+	answers, err := query.WhoHas(ctx)
+	query.Targets = nil
+	for addr, macs := range answers {
+		if len(macs) > 1 && subnets[addr].IsValid() {
+			query.Targets = append(query.Targets, subnets[addr].Addr().Next())
 		}
 	}
-	return nil, true
+	if query.Targets == nil {
+		return answers, err
+	}
+	forGateways, err := query.WhoHas(ctx)
+	for addr, macs := range answers {
+		answers[addr] = ofOneMachine(macs, forGateways[subnets[addr].Addr().Next()])
+	}
+	return answers, err
 }
 
-// ofOneMachine leaves one of those that answered for a node's address if all of them
-// answer for the gateway of its subnet as well, which no other machine has: then they
-// are interfaces of that node on one link. Pure.
-func ofOneMachine(answers, own []string) []string {
-	for _, mac := range answers {
-		if !slices.Contains(own, mac) {
-			return answers
-		}
+// ofOneMachine returns only the first of the answers for a node's address if all of them are also in forGateway.
+func ofOneMachine(answers, forGateway []string) []string {
+	if slices.ContainsFunc(answers, func(mac string) bool { return !slices.Contains(forGateway, mac) }) {
+		return answers
 	}
 	return answers[:1]
 }

@@ -3,10 +3,12 @@ package trace
 import (
 	"context"
 	"errors"
+	"net/netip"
 
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/host"
+	"stellar.io/stellar/routes"
 )
 
 // Collect takes the snapshots of the host and of the container at place, and sends ARP requests for the next hop.
@@ -28,7 +30,7 @@ func Collect(ctx context.Context, f *Facts, place Place) (err error) {
 	}()
 	_ = f.Host.ReadFilters(ctx)
 	<-containerRead
-	return f.askNextHop(ctx)
+	return errors.Join(f.readPeerRoute(), f.askNextHop(ctx))
 }
 
 func (f *Facts) readContainer(ctx context.Context, family int) {
@@ -48,18 +50,36 @@ func (f *Facts) readContainer(ctx context.Context, family int) {
 	}
 }
 
+// readPeerRoute fills in PeerRoute, unless the main table has the right route.
+func (f *Facts) readPeerRoute() error {
+	if !f.PeerSubnet.IsValid() || f.leadsToPeer(f.Host.MainRoute(f.Remote.Address)) {
+		return nil
+	}
+	var all []routes.Status
+	var err error
+	if f.IPv6 {
+		all, err = routes.LookIPv6(-1, f.Wants)
+	} else {
+		all, _, err = routes.Look(-1, f.Wants)
+	}
+	for _, r := range all {
+		if r.Destination == f.PeerSubnet && r.State != routes.Stray {
+			f.PeerRoute = r
+		}
+	}
+	return err
+}
+
 // askNextHop fills in Answers and Asked.
 func (f *Facts) askNextHop(ctx context.Context) error {
 	addr, uplink := f.nextHopAddr(), f.Uplink()
 	if !addr.Is4() || !uplink.Running() || len(uplink.HardwareAddr) == 0 {
 		return nil
 	}
-	f.Answers, f.Asked = whoHas(ctx, uplink, addr, f.HostIP)
-	if len(f.Answers) > 1 && addr == f.NextHop && f.PeerSubnet.IsValid() {
-		forGateway, _ := whoHas(ctx, uplink, f.PeerSubnet.Addr().Next(), f.HostIP)
-		f.Answers = ofOneMachine(f.Answers, forGateway)
-	}
-	return f.Host.Refresh() // The answers may have changed the neighbour table.
+	subnets := map[netip.Addr]netip.Prefix{f.NextHop: f.PeerSubnet}
+	answers, err := WhoHas(ctx, f.Host, uplink.Name, f.HostIP, []netip.Addr{addr}, subnets)
+	f.Answers, f.Asked = answers[addr], err == nil // Without a request, only the neighbour entry counts.
+	return f.Host.Refresh()                        // The answers may have changed that entry.
 }
 
 // Close releases the snapshots. It returns an error if the kernel has not answered a route lookup.

@@ -98,13 +98,13 @@ func (f *Facts) endpointState() verdict {
 // containerFilter adds the hop for the container's own firewall. hook is "input" or "output".
 func (p *path) containerFilter(hook string) {
 	f := p.f
-	pkt := firewall.Packet{Src: f.Local.Address, Dst: f.Remote.Address, Established: f.Answering}
-	hooks := []firewall.Hook{{Family: "ip", Name: "output"}, {Family: "ip", Name: "postrouting"}}
+	pkt := firewall.Packet{Out: f.Ifname, Src: f.Local.Address, Dst: f.Remote.Address, Established: f.Answering}
+	hooks := hooksOf("ip", "output", "postrouting")
 	if hook == "input" {
-		pkt = firewall.Packet{Src: f.Remote.Address, Dst: f.Local.Address, Established: !f.Answering}
-		hooks = []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "input"}}
+		pkt = firewall.Packet{In: f.Ifname, Src: f.Remote.Address, Dst: f.Local.Address, Established: !f.Answering}
+		hooks = hooksOf("ip", "prerouting", "input")
 	}
-	v := p.judge(f.Container.Filters, f.Ifname, pkt, hooks, cause.ContainerFilter)
+	v := p.firewall(f.Container.Filters, pkt, hooks, cause.ContainerFilter)
 	if v.fix.Text != "" {
 		v.fix.Text = f.inContainer("%s", v.fix.Text)
 		v.fix.Caveat.Until = "the container restarts"

@@ -2,7 +2,9 @@ package trace
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
@@ -32,17 +34,7 @@ func Names(f *Facts) []api.TraceHop {
 		p.add(whatDNS, "127.0.0.11", p.dockerDNSVerdict())
 		return p.hops
 	}
-	v := fine("nothing drops")
-	for _, protocol := range []string{"udp", "tcp"} {
-		query := firewall.Packet{Src: f.Local.Address, Dst: f.DNS, Protocol: protocol, Port: 53, DNS: true, Groups: f.Host.Groups(), Cluster: []netip.Prefix{f.Network}}
-		if !f.Network.Contains(f.Local.Address) {
-			query.Cluster = append(query.Cluster, f.Subnet)
-		}
-		hooks := []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "input"}}
-		if w := p.judge(f.Host.Filters, f.gatewayDev(), query, hooks, cause.DNSUnreachable); w.state == api.TraceBroken {
-			v = worst(v, brokenFix(w.code, w.fix, "the queries of %s are dropped: %s", f.Local, w.detail))
-		}
-	}
+	v := p.dnsFilter()
 	switch {
 	case f.Queried && f.Query == nil:
 		v = fine("answers by UDP and TCP")
@@ -51,6 +43,30 @@ func Names(f *Facts) []api.TraceHop {
 	}
 	p.add(whatDNS, f.DNS.String(), v)
 	return p.hops
+}
+
+// DNSFindings evaluates the host's firewall for the DNS queries of the samples' containers.
+func DNSFindings(samples []Facts) []api.CheckFinding {
+	return findingsOf(samples, func(p *path) { p.add(whatDNS, p.f.DNS.String(), p.dnsFilter()) })
+}
+
+// dnsFilter evaluates the host's firewall for a query by UDP, and for one by TCP.
+func (p *path) dnsFilter() verdict {
+	f := p.f
+	query := firewall.Packet{
+		In: f.gatewayDev(), Src: f.Local.Address, Dst: f.DNS, Port: 53, DNS: true,
+		Groups: f.Host.Groups(), Cluster: append([]netip.Prefix{f.Network}, f.OtherRanges...),
+	}
+	if !slices.ContainsFunc(query.Cluster, func(r netip.Prefix) bool { return r.Contains(query.Src) }) {
+		query.Cluster = append(query.Cluster, f.Subnet)
+	}
+	for _, query.Protocol = range []string{"udp", "tcp"} {
+		if v := p.firewall(f.Host.Filters, query, hooksOf("ip", "prerouting", "input"), cause.DNSUnreachable); v.isBroken() {
+			v.detail = fmt.Sprintf("the queries of %s are dropped: %s", f.Local, v.detail)
+			return v
+		}
+	}
+	return fine("nothing drops")
 }
 
 // dockerDNSVerdict reports whether the container's test query to Docker's DNS address, 127.0.0.11, was answered. It

@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -38,7 +39,7 @@ func (p *path) toExit() {
 		return
 	}
 	p.add(whatHostRoute, f.Remote.Address.String(), fine("%s", f.outRoute()))
-	p.forward(f.gatewayDev(), f.Tunnel.Device)
+	p.forwardFilterOut(f.Tunnel.Device)
 	p.uplink(f.Uplink(), "egress")
 	p.add(whatTunnel, e.Node, f.Tunnel.verdict())
 	switch {
@@ -87,7 +88,7 @@ func (r ExitRole) Hops(f *Facts) []api.TraceHop {
 	default:
 		p.forwarding(f.gatewayDev())
 		if p.hostRoute() {
-			p.forward(f.gatewayDev(), f.Uplink().Name)
+			p.forwardFilterOut(f.Uplink().Name)
 			p.forwarding(f.Uplink().Name)
 			p.uplink(f.Uplink(), "egress")
 		}
@@ -107,7 +108,7 @@ func (r ExitRole) departure(f *Facts) verdict {
 	}
 	switch {
 	case !source.IsValid():
-		return unknown("%s has no IPv4 address", orNothing(f.Uplink().Name))
+		return unknown("%s has no IPv4 address", cmp.Or(f.Uplink().Name, "the uplink"))
 	case !publish.IsPrivate(source):
 		return fine("leaves node %s as %s", f.Node, source)
 	case r.Advertised.Is4() && !publish.IsPrivate(r.Advertised):

@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules"
+	"stellar.io/stellar/routes"
 )
 
 // Facts describe one node's part of a path: what the cluster's state expects, and the snapshots of what the kernel has.
@@ -38,6 +39,12 @@ type Facts struct {
 	Tunnel     Tunnel       // to that node; zero: it is on a link of this one
 	PeerSubnet netip.Prefix // that Remote's address is in; zero outside
 	HostIP     netip.Addr   // of this node, as peers know it
+	// PeerRoute is the state of the route to PeerSubnet. Collect derives it from Wants, and only if the route is wrong.
+	PeerRoute routes.Status
+	Wants     routes.Wants
+	// Only check sets Uplinks, and OtherRanges: the ranges of the named networks outside Network.
+	Uplinks     []string
+	OtherRanges []netip.Prefix
 
 	// RemoteBridge is the bridge of Remote, if that is a container of this node and the host routes to it.
 	RemoteBridge string

@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/routes"
 )
 
 // faults are ways to break each kind of hop, and the one right cause.
@@ -88,10 +89,23 @@ var faults = []struct {
 	})},
 	{"route of somebody else", cause.RouteForeign, there(func(f *Facts) {
 		onHost(f).AddRoute("172.16.4.0/24 via 192.0.2.254 dev eth0")
+		setRouteState(f, routes.Conflict, "partly overridden by 172.16.4.0/24 via 192.0.2.254 dev eth0")
 	})},
 	{"blackhole of somebody else", cause.RouteForeign, there(func(f *Facts) {
 		onHost(f).AddRoute("172.16.4.0/24 type blackhole")
+		setRouteState(f, routes.Conflict, "partly overridden by blackhole 172.16.4.0/24")
 	})},
+	{"another link has a part of the peer's subnet", cause.RangeOverlap, there(func(f *Facts) {
+		onHost(f).AddLink("corp0", "device", wrongMAC, "172.16.4.9/24")
+		setRouteState(f, routes.Conflict, "partly overridden by 172.16.4.0/24 dev corp0")
+	})},
+	{"another table leads to the same next hop", "", there(func(f *Facts) {
+		onHost(f).AddRoute("172.16.4.0/22 via 192.0.2.2 dev eth0 table 7")
+		onHost(f).AddRule(100, 7)
+	})},
+	{"masquerading that cannot be read", "", func() api.Trace {
+		return wayOut(func(f *Facts) { f.Host.Filters = firewall.Ruleset{Doubts: []string{"nft is not installed"}} })
+	}},
 	{"policy rule", cause.RouteRule, there(func(f *Facts) {
 		onHost(f).AddLink("vpn0", "tuntap", wrongMAC)
 		onHost(f).AddRoute("0.0.0.0/0 via 10.99.0.1 dev vpn0 table 51820")
@@ -104,7 +118,7 @@ var faults = []struct {
 	})},
 	{"not adjacent", cause.NotAdjacent, there(func(f *Facts) {
 		onHost(f).DelRoute("172.16.4.0/22")
-		onHost(f).AddRoute("192.0.2.2/32 via 192.0.2.254 dev eth0")
+		setRouteState(f, routes.NotAdjacent, "192.0.2.2 is behind the router 192.0.2.254 on eth0")
 	})},
 	{"source refused", cause.RPFilter, there(func(f *Facts) {
 		onHost(f).Dev("stellar0").IPv4[nlx.ConfRPFilter] = 1
@@ -222,6 +236,13 @@ func replyByOtherLink(f *Facts) {
 	onHost(f).AddLink("corp0", "device", "52:54:00:00:00:b9")
 	onHost(f).ReplaceRoute("172.16.0.0/22 via 192.0.2.1 dev corp0 proto stellar")
 	onHost(f).Dev("eth0").IPv4[nlx.ConfRPFilter] = 1
+}
+
+// setRouteState gives the route to the peer the state that Collect would read.
+func setRouteState(f *Facts, state routes.State, reason string) {
+	f.PeerRoute = routes.Status{
+		Kind: routes.Via, Destination: f.PeerSubnet, Gateway: f.NextHop, Node: f.Remote.Node, State: state, Reason: reason,
+	}
 }
 
 // there breaks the sender's side, far the other.

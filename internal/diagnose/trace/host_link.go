@@ -1,16 +1,13 @@
 package trace
 
-import (
-	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/linux/firewall"
-)
+import "stellar.io/stellar/internal/base/cause"
 
 // hostLink adds the hop for the host's end of the container's veth pair.
 func (p *path) hostLink() {
 	f, dev := p.f, p.f.HostIfname
 	v := worst(f.hostLinkState(), tc(f.Host, dev, "ingress"), tc(f.Host, dev, "egress")).about(f.Local.String())
-	hooks := []firewall.Hook{{Family: "netdev", Name: "ingress"}, {Family: "netdev", Name: "egress"}}
-	p.add(whatHostEnd, dev, worst(v, p.judge(f.Host.Filters, dev, p.packet(dev, dev), hooks, cause.IngressDrop)))
+	netdev := p.firewall(f.Host.Filters, p.outgoing(dev, dev), hooksOf("netdev", "ingress", "egress"), cause.IngressDrop)
+	p.add(whatHostEnd, dev, worst(v, netdev))
 }
 
 func (f *Facts) hostLinkState() verdict {

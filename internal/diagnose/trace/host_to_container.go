@@ -25,7 +25,7 @@ func (p *path) wrongRouteToContainer(r host.Route, want string, end api.TraceEnd
 	hasOwnRoute := end.Kind == api.TraceContainer && (f.IPv6 || f.Routed && want != f.BridgeName)
 	switch {
 	case isInOtherTable || isRejectedByRule:
-		return p.byRule(r, end.Address)
+		return f.policyRule(r, end.Address)
 	case hasOwnRoute:
 		fix := cause.FixHostRoute(end.Address, want)
 		if f.IPv6 {

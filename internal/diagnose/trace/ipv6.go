@@ -48,17 +48,3 @@ func resolution(a netip.Addr) string {
 	}
 	return "ARP"
 }
-
-// forwardingIPv6 checks that IPv6 forwarding is on for an interface.
-//
-// If it is off, the user is advised to restart the agent rather than to set all.forwarding by hand. Setting it by hand
-// would delete the default routes that came from router advertisements.
-func (p *path) forwardingIPv6(dev string) verdict {
-	switch on, known := p.f.Host.Forwards(dev); {
-	case !known:
-		return unknown("net.ipv6.conf.all.forwarding cannot be read")
-	case !on:
-		return broken(cause.Forwarding, cause.FixRestart(), "IPv6 forwarding is off on %s", dev)
-	}
-	return fine("on")
-}

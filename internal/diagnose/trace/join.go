@@ -59,22 +59,16 @@ func Join(from, to api.TraceEnd, here, there *api.TraceSide, silent *Silence) ap
 }
 
 func (s *Silence) hop(node string) api.TraceHop {
-	h := api.TraceHop{Node: node, What: whatPeer, Subject: node, State: api.TraceUnknown, Detail: "the agent cannot be queried: " + s.Text}
-	if s.Dead {
-		h.State, h.Code = api.TraceBroken, cause.AgentDown
-		h.Detail = "the agent of node " + node + " does not answer, so its hops are not checked: " + s.Text
-		h.Mend = cause.FixPeerAgent(node)
+	if !s.Dead {
+		return unknown("the agent cannot be queried: %s", s.Text).hop(node, whatPeer, node)
 	}
-	return h
+	return SilentPeer{Name: node, Reason: s.Text}.verdict().hop(node, whatPeer, node)
 }
 
 // explain corrects the hop of a silent tunnel: while the far agent is silent too, more than UDP is missing.
 func (s *Silence) explain(h *api.TraceHop) {
-	h.Code, h.Detail, h.Mend = cause.PeerUnreachable, h.Detail+"; its agent does not answer either: the machine is off or offline, or a firewall drops this node's packets", cause.FixPeer(h.Subject)
-	if s.Dead {
-		h.Code, h.Detail = cause.AgentDown, "the tunnel to node "+h.Subject+" is down, and its agent does not answer: "+s.Text
-		h.Mend = cause.FixPeerAgent(h.Subject)
-	}
+	peer := SilentPeer{Name: h.Subject, Reason: s.Text, PortSilent: !s.Dead, TunnelDown: true}
+	*h = peer.verdict().hop(h.Node, h.What, h.Subject)
 }
 
 // ByTunnel reports whether a side's packets leave by the tunnel.
@@ -82,48 +76,16 @@ func ByTunnel(side api.TraceSide) bool {
 	return slices.ContainsFunc(side.Leave, func(h api.TraceHop) bool { return h.What == whatTunnel })
 }
 
-// confirm compares the hardware address that a node sends to with those that the
-// other one has, as it says itself.
+// confirm returns a side's outgoing hops, completed with what the other node has answered, or with its silence.
 func confirm(side, other *api.TraceSide, peer api.TraceEnd, silent *Silence) []api.TraceHop {
 	hops := slices.Clone(side.Leave)
 	for i := range hops {
-		if h := &hops[i]; h.What == whatTunnel && h.Code == cause.UDPFiltered && silent != nil && silent.NoAnswer {
+		switch h := &hops[i]; {
+		case h.What == whatTunnel && h.Code == cause.UDPFiltered && silent != nil && silent.NoAnswer:
 			silent.explain(h)
+		case h.What == whatNextHop && h.Subject == peer.Node && peer.Node != "":
+			confirmNextHop(h, side, other, silent)
 		}
-	}
-	i := slices.IndexFunc(hops, func(h api.TraceHop) bool { return h.What == whatNextHop && h.Subject == peer.Node && peer.Node != "" })
-	if i < 0 {
-		return hops
-	}
-	h := &hops[i]
-	if other == nil {
-		switch {
-		case len(side.Answers) > 1:
-			h.State, h.Code = api.TraceBroken, cause.AddressDuplicate
-		case side.Asked && len(side.Answers) == 0 && silent != nil && !silent.Dead && h.State == api.TraceOK:
-			h.State, h.Code = api.TraceBroken, cause.PeerUnreachable
-			h.Detail = "node " + peer.Node + " does not answer ARP: the machine is off or on another link"
-			h.Mend = cause.FixPeer(peer.Node)
-		}
-		return hops
-	}
-	stranger := slices.IndexFunc(side.Answers, func(m string) bool { return !slices.Contains(other.MACs, m) })
-	wrong := side.NextHopMAC != "" && !slices.Contains(other.MACs, side.NextHopMAC)
-	switch {
-	case wrong && side.Static:
-		h.State, h.Code = api.TraceBroken, cause.Neighbour
-		h.Detail = fmt.Sprintf("the static neighbour entry for node %s is %s, which is not a MAC address of that node", peer.Node, side.NextHopMAC)
-	case stranger >= 0:
-		h.State, h.Code = api.TraceBroken, cause.AddressDuplicate
-		h.Detail = fmt.Sprintf("duplicate IP address: %s answers ARP for the address of node %s, and is another machine", side.Answers[stranger], peer.Node)
-	case wrong:
-		h.State, h.Code = api.TraceBroken, cause.AddressDuplicate
-		h.Detail = fmt.Sprintf("duplicate IP address: packets for node %s go to %s, which is another machine", peer.Node, side.NextHopMAC)
-	case h.Code == cause.AddressDuplicate: // all are the peer's
-		h.State, h.Code, h.Mend = api.TraceOK, "", ""
-	}
-	if h.Code == cause.AddressDuplicate && h.Mend == "" {
-		h.Mend = "ip neigh show"
 	}
 	return hops
 }
@@ -180,9 +142,7 @@ func probed(side *api.TraceSide, to api.TraceEnd) api.TraceHop {
 		}
 		return h
 	case r.PathMTU > 0 && r.PathMTU < r.MTU:
-		h.State, h.Code = api.TraceBroken, cause.PathMTU
-		h.Detail = fmt.Sprintf("packets larger than %d bytes are lost, but the sender's MTU is %d", r.PathMTU, r.MTU)
-		h.Mend = cause.FixPathMTU(r.PathMTU)
+		h = brokenBy(PathMTU(h.Subject, r.PathMTU, r.MTU)).hop(h.Node, h.What, h.Subject)
 	case r.Received < r.Sent:
 		h.State, h.Detail = api.TraceWarn, fmt.Sprintf("%d of %d packets were answered", r.Received, r.Sent)
 	default:

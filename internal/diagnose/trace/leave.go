@@ -20,11 +20,11 @@ func Leave(f *Facts) []api.TraceHop {
 		}
 		if f.Switched {
 			p.fdb(f.Remote, f.RemoteMAC, f.RemoteIfname)
-			p.frames("prerouting", "forward", "postrouting")
+			p.bridgeFilterOut()
 			return p.hops
 		}
 		if !f.Routed {
-			p.frames("prerouting", "input")
+			p.bridgeFilterOut()
 		}
 		if f.Remote.Kind == api.TraceContainer || !f.SameNode { // what is for the host itself is not forwarded
 			p.forwarding(f.gatewayDev())
@@ -34,12 +34,12 @@ func Leave(f *Facts) []api.TraceHop {
 			p.networkRule(whatWall, cause.PathClosed, f.Closed)
 		}
 	default:
-		p.hostFilter("output")
+		p.hostFilterOut()
 	}
 	if f.SameNode {
 		p.localRoute()
 		if f.Local.Kind == api.TraceContainer && f.Remote.Kind == api.TraceContainer {
-			p.forward(f.gatewayDev(), f.outDev())
+			p.forwardFilterOut(f.outDev())
 		}
 		return p.hops
 	}
@@ -49,8 +49,8 @@ func Leave(f *Facts) []api.TraceHop {
 	}
 	right := p.hostRoute()
 	if f.Local.Kind == api.TraceContainer {
-		p.forward(f.gatewayDev(), f.outDev())
-		p.source()
+		p.forwardFilterOut(f.outDev())
+		p.sourceAddress()
 	}
 	p.uplink(f.Uplink(), "egress")
 	p.nextHop(right)
@@ -84,7 +84,7 @@ func Enter(f *Facts) []api.TraceHop {
 		}
 	}
 	if f.Local.Kind != api.TraceContainer {
-		p.hostFilter("input")
+		p.hostFilterIn()
 		return p.hops
 	}
 	if f.Client != nil {
@@ -99,7 +99,7 @@ func Enter(f *Facts) []api.TraceHop {
 		}
 		p.hostNeighbour()
 		p.fdb(f.Local, f.MAC, f.HostIfname)
-		p.frames("output", "postrouting")
+		p.bridgeFilterIn()
 	}
 	p.hostLink()
 	p.endpoint()
@@ -127,29 +127,29 @@ func (p *path) networkRule(what, code string, w Wall) {
 	}
 }
 
-// arrive judges how packets come in. They come by the interface whose hardware
-// address the other side uses; if that is broken, and another one has this node's
-// address, what is wrong there made them come by the wrong one.
+// arrive adds the hops for packets from another machine. They arrive on the interface whose MAC address the other side
+// uses. If those hops are broken and another interface has this node's address, a fault of that one comes first.
 func (p *path) arrive() {
 	f := p.f
-	by := func(l nlx.Link) *path {
-		q, in := &path{f: f}, f.Host.RouteFrom(l.Name, f.Remote.Address, f.Local.Address)
-		q.uplink(l, "ingress")
-		if p.f.Local.Kind != api.TraceContainer {
-			q.reverse(l, in)
-			return q
-		}
-		q.forwarding(l.Name)
-		q.reverse(l, in)
-		q.forward(l.Name, p.f.gatewayDev())
-		return q
-	}
 	arrival, own := f.arrival(), f.link(f.Host.LinkWith(f.HostIP))
-	came := by(arrival)
-	if own.Name != "" && own.Name != arrival.Name && came.broken() {
-		p.hops = append(p.hops, by(own).hops...)
+	actual := &path{f: f}
+	actual.arriveOn(arrival)
+	if own.Name != "" && own.Name != arrival.Name && actual.broken() {
+		p.arriveOn(own)
 	}
-	p.hops = append(p.hops, came.hops...)
+	p.hops = append(p.hops, actual.hops...)
+}
+
+func (p *path) arriveOn(l nlx.Link) {
+	isForwarded := p.f.Local.Kind == api.TraceContainer
+	p.uplink(l, "ingress")
+	if isForwarded {
+		p.forwarding(l.Name)
+	}
+	p.add(whatReverse, p.f.Local.Address.String(), p.reversePathState(l.Name))
+	if isForwarded {
+		p.forwardFilterIn(l.Name)
+	}
 }
 
 func (p *path) broken() bool {

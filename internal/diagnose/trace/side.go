@@ -13,7 +13,7 @@ func Side(f *Facts) *api.TraceSide {
 	s := &api.TraceSide{
 		Node: f.Node, Leave: Leave(f), Enter: append(Enter(f), Names(f)...),
 		NextHopMAC: nextHop.MAC, Static: nextHop.Permanent, Answers: f.Answers, Asked: f.Asked,
-		Masqueraded: !f.Answering && f.Lease.IsValid() && f.ConnectedAddress.IsValid(),
+		Masqueraded: !f.Answering && f.leavesByPlainBridge(),
 	}
 	for _, l := range f.Host.Links {
 		if l.Group != noderules.LinkGroup && len(l.HardwareAddr) == 6 {

@@ -57,7 +57,11 @@ type verdict struct {
 	severity string
 	// subject is that of check's finding, if it differs from the hop's subject.
 	subject string
+	// drop is set if a firewall rule is the cause.
+	drop *drop
 }
+
+func (v verdict) isBroken() bool { return v.state == api.TraceBroken }
 
 // about sets the subject of check's finding.
 func (v verdict) about(subject string) verdict {
@@ -124,6 +128,8 @@ type path struct {
 	hops []api.TraceHop
 	// findings has the hops that check reports.
 	findings []api.CheckFinding
+	// drops has the packets of those findings whose cause is a firewall rule.
+	drops []drop
 	// label is the conntrack label that Stellar's rules give the connection, or 0.
 	label int
 }
@@ -133,12 +139,16 @@ func (p *path) add(what, subject string, v verdict) {
 		v.fix.Text, v.fix.Caveat.Keep = ipv6Commands.Replace(v.fix.Text), ipv6Commands.Replace(v.fix.Caveat.Keep)
 	}
 	p.hops = append(p.hops, v.hop(p.f.Node, what, subject))
-	if v.severity != "" {
-		p.findings = append(p.findings, api.CheckFinding{
-			Code: v.code, Severity: v.severity, Subject: cmp.Or(v.subject, subject),
-			Message: v.detail, Mend: v.fix.Text, Caveat: api.Caveat(v.fix.Caveat),
-		})
+	if v.severity == "" {
+		return
 	}
+	if v.drop != nil {
+		p.drops, v.detail = append(p.drops, *v.drop), v.drop.message()
+	}
+	p.findings = append(p.findings, api.CheckFinding{
+		Code: v.code, Severity: v.severity, Subject: cmp.Or(v.subject, subject),
+		Message: v.detail, Mend: v.fix.Text, Caveat: api.Caveat(v.fix.Caveat),
+	})
 }
 
 func (v verdict) hop(node, what, subject string) api.TraceHop {

@@ -39,6 +39,8 @@ type Query struct {
 	Waits []time.Duration
 	// First ends the query at the first reply.
 	First bool
+	// Linger shortens an attempt: once all targets but From have replied, it ends after this time. 0 keeps Waits.
+	Linger time.Duration
 }
 
 // WhoHas returns the sorted hardware addresses that answered for each target. It needs
@@ -116,11 +118,16 @@ func send(socket *os.File, packet []byte, to unix.Sockaddr) error {
 
 // receive reads ARP replies for up to the given duration, and records each sender's MAC address in the map.
 func (q Query) receive(socket *os.File, found map[netip.Addr][]string, wait time.Duration) error {
-	if err := socket.SetReadDeadline(time.Now().Add(wait)); err != nil {
-		return err
-	}
+	deadline := time.Now().Add(wait)
+	isAwaited := func(a netip.Addr) bool { return len(found[a]) == 0 && a != q.From }
 	var p [packetSize]byte
 	for !q.First || len(found) == 0 {
+		if q.Linger > 0 && time.Until(deadline) > q.Linger && !slices.ContainsFunc(q.Targets, isAwaited) {
+			deadline = time.Now().Add(q.Linger)
+		}
+		if err := socket.SetReadDeadline(deadline); err != nil {
+			return err
+		}
 		n, err := socket.Read(p[:])
 		if err != nil {
 			break // the deadline has passed, or the interface went down

@@ -33,6 +33,15 @@ func TestWhoHas(t *testing.T) {
 			return err
 		}
 		found, err = Query{Index: l.Index, Targets: targets, From: own, Waits: []time.Duration{2 * time.Second, 300 * time.Millisecond}}.WhoHas(t.Context())
+		if err != nil {
+			return err
+		}
+		// Without Linger, this query would outlast the test.
+		lingering := Query{Index: l.Index, Targets: targets[:2], From: own, Waits: []time.Duration{time.Hour}, Linger: time.Second}
+		both, err := lingering.WhoHas(t.Context())
+		if len(both[targets[1]]) != 2 {
+			t.Errorf("with Linger, %s is answered by %v, want two machines", targets[1], both[targets[1]])
+		}
 		return err
 	}); err != nil {
 		t.Fatal(err)

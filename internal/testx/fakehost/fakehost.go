@@ -186,11 +186,6 @@ func (n Namespace) LookupRoute(q nlx.Query) (nlx.Lookup, error) {
 	return answer, nil
 }
 
-// LookupNextHop implements host.Router.
-func (n Namespace) LookupNextHop(addr netip.Addr) (nlx.Lookup, error) {
-	return n.LookupRoute(nlx.Query{Dst: addr})
-}
-
 func (n Namespace) lookup(src, dst netip.Addr) nlx.Lookup {
 	if dev := n.LinkWith(dst); dev != "" {
 		own := netip.PrefixFrom(dst, dst.BitLen())

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
@@ -88,20 +89,29 @@ func (j *judgement) exposed(p Published) {
 	}
 }
 
-// reaches tries what comes to the port: at the forward hook it has the container's address
-// and port already.
+// reaches reports the rules that drop an IPv4 client's packets for the port.
 func (j *judgement) reaches(p Published) {
-	from, outside := outsider[p.Reach()]
-	if outside && len(j.f.Uplinks) > 0 && p.ServesIPv4() {
-		j.portDropped(p, j.f.packet(j.f.Uplinks[0], j.f.door(guest{p.Address, p.HostIfname}), from, p.Address), "")
+	client, isOutside := outsider[p.Reach()]
+	if isOutside && len(j.f.Uplinks) > 0 && p.ServesIPv4() {
+		packet := firewall.Packet{In: j.f.Uplinks[0], Src: client, Dst: p.Address, Cluster: []netip.Prefix{j.f.rangeOf(p.Address)}}
+		j.portDropped(p, &j.f.Snapshot, packet)
 	}
 }
 
-// portDropped reports the rules that drop a client's packet for the port. family is for the message.
-func (j *judgement) portDropped(p Published, packet firewall.Packet, family string) {
+// portDropped reports the rules that drop a client's packet for the port. At the forward hook, the packet already has
+// the container's address and port.
+func (j *judgement) portDropped(p Published, s *host.Snapshot, packet firewall.Packet) {
+	packet.Out, packet.Groups = p.HostIfname, s.Groups()
+	if !j.f.Routed && j.f.Subnet.Contains(p.Address) {
+		packet.Out = j.f.Bridge
+	}
+	family := ""
+	if packet.Dst.Is6() {
+		family = "IPv6 "
+	}
 	packet.Protocol, packet.Port, packet.Published = p.ProtocolName(), p.Container, true
 	packet.HostPorts = firewall.PortRange{First: p.HostPort, Last: p.HostPort + uint16(p.Count) - 1}
-	for _, d := range j.f.Filters.Judge(firewall.Hook{Family: "ip", Name: "forward"}, packet) {
+	for _, d := range s.Filters.Judge(firewall.Hook{Family: "ip", Name: "forward"}, packet) {
 		told := slices.ContainsFunc(j.found, func(f api.CheckFinding) bool {
 			return f.Subject == d.Where && (f.Code != cause.PortDropped || f.Mend == d.Fix.Text)
 		})
