@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/procfs"
 )
 
 // Published is a container's published port, or several that follow each other.
@@ -120,4 +121,19 @@ func (j *judgement) portDropped(p Published, s *host.Snapshot, packet firewall.P
 			j.warnFix(cause.PortDropped, d.Where, message, d.Fix)
 		}
 	}
+}
+
+// shadowed finds programs that listen at published ports.
+func (c *collector) shadowed() error {
+	var ports publish.Table[Published]
+	for _, p := range slices.Concat(c.f.Published, c.f.IPv6.only()) {
+		ports.Set(p, p.Ports())
+	}
+	for l, err := range procfs.Listeners(&ports, publish.LocalResolvers(c.g.DNS)) {
+		if err != nil {
+			return err
+		}
+		c.f.Shadowed = append(c.f.Shadowed, Shadowed{l.Owner, l.HostPort, l.Program})
+	}
+	return nil
 }

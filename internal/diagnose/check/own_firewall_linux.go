@@ -6,17 +6,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/netsetup"
-)
-
-// guardLooks is how many times the ruleset is inspected before a rule counts as missing. The inspections are `settle`
-// apart, because a running agent restores a rule within about a second.
-const (
-	guardLooks        = 7
-	guardLooksNoAgent = 2
 )
 
 // peerSources learns what the firewall's rules depend on: from which addresses the cut-off peers call, and which ipsets
@@ -71,32 +61,4 @@ func ExplainTunnel(ctx context.Context, g Given) cause.Finding {
 		found.Code = cause.UDPFiltered // This node dials the peer, so the rule does not explain a silent agent.
 	}
 	return found
-}
-
-// guard looks at our own tables. Without a container they keep nobody from anything.
-func (c *collector) guard(ctx context.Context) error {
-	if !c.f.Subnet.IsValid() || len(c.f.Endpoints) == 0 {
-		return nil
-	}
-	mode, looks := ipam.ModeBridge, guardLooks
-	if c.f.Routed {
-		mode = ipam.ModeRouted
-	}
-	if c.f.AgentDown != "" {
-		looks = guardLooksNoAgent
-	}
-	lacks, err := netsetup.LookGuard(-1, mode)
-	for try := 1; err == nil && try < looks && !lacks.Complete(); try++ {
-		if !chans.Sleep(ctx, settle) {
-			return ctx.Err()
-		}
-		var later netsetup.Guard
-		later, err = netsetup.LookGuard(-1, mode)
-		lacks = lacks.Still(later)
-	}
-	if err != nil {
-		return err // what was seen before may have been a moment's
-	}
-	c.f.Guard = lacks
-	return nil
 }
