@@ -168,11 +168,6 @@ func FixHostRoute(a netip.Addr, link string) string {
 	return asRoot("ip route replace %s dev %s proto 147", a, link)
 }
 
-// FixForeignRoute returns the fix for another program's route that overrides Stellar's route to a subnet.
-func FixForeignRoute(subnet netip.Prefix) string {
-	return fmt.Sprintf("delete the route that is not Stellar's: ip route show to match %[1]s and ip route show to root %[1]s list the routes", subnet)
-}
-
 // FixRuleTo returns the command that adds a policy routing rule. The rule selects the main table for packets addressed
 // to containers. It must precede all existing rules, so the caller passes their lowest priority number as first.
 func FixRuleTo(containers netip.Prefix, first uint32) Fix { return fixRule("to", containers, first) }

@@ -15,7 +15,7 @@ func TestChecked(t *testing.T) {
 		{cause.FixNeighbour(addr, "eth0"), cause.FixNeighbour(netip.Addr{}, "eth0")},
 		{cause.FixNeighbour(addr, "eth0"), cause.FixNeighbour(addr, "")},
 		{cause.FixDuplicate(addr, "eth0"), cause.FixDuplicate(addr, "")},
-		{cause.FixForeignRoute(netip.MustParsePrefix("::/0")), cause.FixForeignRoute(netip.Prefix{})},
+		{cause.FixRuleTo(netip.MustParsePrefix("::/0"), 100).Text, cause.FixRuleTo(netip.Prefix{}, 100).Text},
 		{cause.FixPeerAgent("a"), cause.FixPeerAgent("")},
 		{cause.FixRPFilter("eth0.7").Text, cause.FixRPFilter("").Text},
 		{"`stellar node rm a`; then wait", "`stellar node rm `; then wait"},
