@@ -155,7 +155,8 @@ func (rep *reporter) reportAttached(rec *record, adopted bool, phases []Phase) {
 func (rep *reporter) showRejected(rec *record, why *labels.RejectError) {
 	e := rep.describe(rec)
 	e.State, e.Reason, e.RejectCode = StateRejected, why.Reason, why.Code
-	if rep.c.shared.more > 0 && !strings.Contains(why.Reason, "network "+rec.shared.network) && why.Code != "network" && rec.config != nil {
+	concernsNetworkItself := slices.Contains([]string{"network", "network-denied", "internal"}, why.Code)
+	if rep.c.shared.more > 0 && !concernsNetworkItself && rec.config != nil {
 		e.Reason = "network " + rec.shared.network + ": " + why.Reason
 	}
 	was := rep.show(rec, e, true)

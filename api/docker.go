@@ -49,6 +49,12 @@ type DockerConversion struct {
 	ReplaceableMACs []string
 }
 
+// DockerProgress is a message about a DockerConversion in progress.
+type DockerProgress struct {
+	Message   string // a routine step that begins, such as "stop shop-db-1"
+	IsWarning bool   // Message describes a delay instead.
+}
+
 // DockerConversionResult is the answer to a DockerConversion.
 type DockerConversionResult struct {
 	Networks []DockerNetworkOutcome `json:"networks"`

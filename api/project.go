@@ -73,6 +73,9 @@ type ProjectSource struct {
 	// of them does, `stellar compose up` may ask. An older agent ignores the field, so only a service that is new to the
 	// node gets that question.
 	Unpublished []string `json:"unpublished,omitempty"`
+	// Discovered lists, as NETWORK/SERVICE, the services that a network's discovery has shown to proxies. `stellar compose up`
+	// does not ask about them again.
+	Discovered []string `json:"discovered,omitempty"`
 	// Docker is nil if nerdctl runs the project, or if a compose file was read from a pipe.
 	Docker *ComposeFiles `json:"docker,omitempty"`
 }

@@ -143,3 +143,6 @@ type ServiceList struct {
 	// External lists the external services, sorted by name and node. It is empty if the request names a project.
 	External []ExternalService `json:"external,omitempty"`
 }
+
+// NotReadyPrefix precedes the result of a failed readiness probe in an endpoint's notice, and in ServiceInstance.Reason.
+const NotReadyPrefix = "not ready: "

@@ -33,7 +33,7 @@ func (policy Policy) ipv6Between(a, b Side) IPv6Path {
 	case a.NoIPv6 || b.NoIPv6:
 		path, why = NoPath, "the node's host has IPv6 disabled, or cannot set it up"
 	case !a.Tunnels || !b.Tunnels:
-		why = "IPv6 between nodes needs WireGuard on both"
+		why = whyNoIPv6Tunnel
 	case path == Relay && policy.RelayNoIPv6:
 		path, why = NoPath, "the relay's host has IPv6 disabled, or cannot set it up"
 	case path == Tunnel:

@@ -110,7 +110,16 @@ func Between(a, b Side, p Policy) (Path, string) {
 const (
 	WhyNoRelay  = "neither can be called, and no node is there to relay"
 	WhyNoTunnel = "one of the two has no WireGuard"
+
+	whyNoIPv6Tunnel = "IPv6 between nodes needs WireGuard on both"
 )
+
+// LacksWireGuard reports whether a route is NotAdjacent because one of its two nodes has no WireGuard. The arguments are
+// that route's Path and Why.
+func LacksWireGuard(path Path, why string) bool {
+	lacksOwnDevice := path == Tunnel || path == Relay
+	return lacksOwnDevice || why == WhyNoTunnel || why == whyNoIPv6Tunnel
+}
 
 // TunnelEnd is this node's WireGuard device.
 type TunnelEnd struct {

@@ -20,14 +20,14 @@ func ValidName(s string) bool { return ValidHostname(strings.ReplaceAll(s, "_", 
 
 // setAliases parses the value of stellar.io/aliases. It ignores spaces around a name, empty
 // items and duplicates.
-func (w *Wish) setAliases(value string) *RejectError {
+func (w *Wish) setAliases(key, value string) *RejectError {
 	w.Aliases = nil
 	for name := range strings.SplitSeq(value, ",") {
 		name = strings.TrimSpace(name)
 		switch {
 		case name == "" || slices.Contains(w.Aliases, name):
 		case !ValidName(name):
-			return Reject("label", "%s: %q is not a host name (RFC 1123); separate names with commas", Aliases, Printable(name))
+			return Reject("label", "%s: %q is not a host name (RFC 1123); separate names with commas", key, Printable(name))
 		default:
 			w.Aliases = append(w.Aliases, name)
 		}

@@ -91,8 +91,7 @@ func cutNetwork(key string) (plain, network string, ok bool) {
 func (w *Wish) setOption(plain, network, value string) *RejectError {
 	options := w.Options[network]
 	one := Wish{IP: options.IP, MAC: options.MAC, Aliases: options.Aliases}
-	if refused := one.Set(plain, value); refused != nil {
-		refused.Reason = strings.Replace(refused.Reason, plain, plain+"."+network, 1)
+	if refused := one.setAs(plain, plain+"."+network, value); refused != nil {
 		return refused
 	}
 	if w.Options == nil {

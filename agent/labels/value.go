@@ -38,8 +38,13 @@ func (w *Wish) Set(key, value string) *RejectError {
 	if plain, network, ok := cutNetwork(key); ok {
 		return w.setOption(plain, network, value)
 	}
+	return w.setAs(key, key, value)
+}
+
+// setAs parses the value of the label plain. A rejection names the label as key, which may end with a network's name.
+func (w *Wish) setAs(plain, key, value string) *RejectError {
 	most := maxValue
-	switch key {
+	switch plain {
 	case Network:
 		most = maxNetworkList
 	case Publish, Links:
@@ -52,7 +57,7 @@ func (w *Wish) Set(key, value string) *RejectError {
 	}
 	var err error
 	ok, want := true, ""
-	switch key {
+	switch plain {
 	case Network:
 	case IP:
 		w.IP, err = netip.ParseAddr(value)
@@ -77,7 +82,7 @@ func (w *Wish) Set(key, value string) *RejectError {
 		w.Service = value
 		ok, want = ValidName(value), "a host name (RFC 1123)"
 	case Aliases:
-		return w.setAliases(value)
+		return w.setAliases(key, value)
 	case Links:
 		return w.setLinks(value)
 	case Ready:

@@ -42,7 +42,7 @@ func (b *Backend) ResetRemoved(context.Context) (bool, error) {
 func (b *Backend) ResetNode(context.Context) error { return b.refuse("ResetNode", "data directory") }
 
 // ConvertDocker implements server.DockerConverter, and refuses.
-func (b *Backend) ConvertDocker(context.Context, api.DockerConversion, func(string)) (api.DockerConversionResult, error) {
+func (b *Backend) ConvertDocker(context.Context, api.DockerConversion, func(api.DockerProgress)) (api.DockerConversionResult, error) {
 	return api.DockerConversionResult{}, b.refuse("ConvertDocker", "Docker")
 }
 

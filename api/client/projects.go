@@ -39,14 +39,14 @@ func (c *Client) ChangePlacement(ctx context.Context, change api.PlacementChange
 }
 
 // ConvertDocker changes networks of this node's Docker, and calls progress for each step; see server.DockerConverter.
-func (c *Client) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(step string)) (result api.DockerConversionResult, err error) {
+func (c *Client) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(api.DockerProgress)) (result api.DockerConversionResult, err error) {
 	complete := false
 	err = receive(ctx, c, c.docker.Convert, wire.FromDockerConversion(call), func(m *stellarv1.DockerConvertResponse) error {
 		complete = m.GetProgress() == ""
 		if complete {
 			result = wire.ToDockerConversionResult(m)
 		} else {
-			progress(m.GetProgress())
+			progress(api.DockerProgress{Message: m.GetProgress(), IsWarning: m.GetWarning()})
 		}
 		return nil
 	})

@@ -78,7 +78,7 @@ type DockerConverter interface {
 	// ConvertDocker returns when the conversion is complete, and calls progress for each step on the caller's goroutine.
 	// A conversion that has begun continues when ctx ends, and after a restart of the agent. The call is idempotent,
 	// and needs no leader.
-	ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(step string)) (api.DockerConversionResult, error)
+	ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(api.DockerProgress)) (api.DockerConversionResult, error)
 }
 
 type dockerHandler networksHandler
@@ -86,9 +86,10 @@ type dockerHandler networksHandler
 func (h dockerHandler) Convert(ctx context.Context, m *stellarv1.DockerConvertRequest, out *connect.ServerStream[stellarv1.DockerConvertResponse]) error {
 	audit := sync.OnceFunc(func() { h.audit(ctx, "conversion of Docker's networks requested", "action", quoted(m.GetAction())) })
 	return streaming(ctx, out, func(ctx context.Context) error {
-		result, err := h.backend.ConvertDocker(ctx, wire.ToDockerConversion(m), func(step string) {
+		result, err := h.backend.ConvertDocker(ctx, wire.ToDockerConversion(m), func(p api.DockerProgress) {
 			audit()
-			_ = out.Send(&stellarv1.DockerConvertResponse{Progress: step}) // The conversion continues without its caller.
+			// The conversion continues without its caller.
+			_ = out.Send(&stellarv1.DockerConvertResponse{Progress: p.Message, Warning: p.IsWarning})
 		})
 		if err != nil {
 			return err

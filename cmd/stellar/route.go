@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/plural"
+	"stellar.io/stellar/routes"
 )
 
 func (a *app) routeCommand() *cobra.Command {
@@ -69,7 +70,7 @@ func (a *app) routeLsCommand() *cobra.Command {
 func (a *app) warnOfMissingTunnels(items []api.Route) {
 	warned := map[string]bool{}
 	for _, r := range items {
-		needsTunnel := r.State == api.RouteNotAdjacent && strings.Contains(r.Reason, "WireGuard")
+		needsTunnel := r.State == api.RouteNotAdjacent && routes.LacksWireGuard(routes.Path(r.Path), r.PathReason)
 		if needsTunnel && !warned[r.Node] {
 			warned[r.Node] = true
 			a.warn("no tunnel to node %s: one of the two nodes has no WireGuard; `stellar check` names the fix", r.Node)

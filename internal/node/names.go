@@ -103,9 +103,6 @@ func (n *Node) serveHosts(caller ipam.NodeID, leaderless bool) ([]byte, error) {
 	return report, err
 }
 
-// dnsServerSilent begins the reason of the check "dns" while the DNS server is starting or down.
-const dnsServerSilent = "the DNS server does not answer: "
-
 // dnsAnswers begins the reason of the check "dns" while the DNS server works.
 const dnsAnswers = "answering at "
 
@@ -127,7 +124,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 	out.State = api.Warn
 	switch {
 	case err != nil:
-		out.Reason = dnsServerSilent + err.Error()
+		out.Reason = "the DNS server does not answer: " + err.Error()
 	case s.Problem != "":
 		out.Reason = "cannot serve DNS: " + s.Problem
 	case s.Protocol < control.Protocol:

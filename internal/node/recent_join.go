@@ -2,7 +2,6 @@ package node
 
 import (
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -38,10 +37,11 @@ func (c *joinClock) isRecent() bool {
 // checkRecentJoin implements health.Backend.RecentJoin.
 func (n *Node) checkRecentJoin(checks []api.Check) []api.Check {
 	mayBeTemporary := func(c api.Check) bool {
+		isNormal := cause.KindOf(c.Name).Is(cause.NormalAfterJoin)
 		if c.Name == cause.CheckDNS {
-			return strings.HasPrefix(c.Reason, dnsServerSilent)
+			isNormal = !c.Serving // The DNS server may still be starting.
 		}
-		return c.State != api.OK && cause.KindOf(c.Name).Is(cause.NormalAfterJoin)
+		return c.State != api.OK && isNormal
 	}
 	if !n.joins.isRecent() || !slices.ContainsFunc(checks, mayBeTemporary) {
 		return nil

@@ -25,8 +25,9 @@ func TestRecentJoin(t *testing.T) {
 
 		n.joins.observe(ipam.Node{Joined: 6})
 		expect(true, "after a join", noPath)
-		expect(true, "after a join", api.Check{Name: "dns", State: api.Warn, Reason: dnsServerSilent + "no socket"})
-		expect(false, "after a join", api.Check{Name: "dns", State: api.Warn, Reason: "no upstream server"})
+		expect(true, "after a join", api.Check{Name: "dns", State: api.Warn})
+		expect(false, "after a join", api.Check{Name: "dns", State: api.Warn, Serving: true})
+		expect(false, "after a join", api.Check{Name: "dns", State: api.OK})
 		expect(false, "after a join", api.Check{Name: "hold", State: api.Warn})
 		expect(false, "after a join", api.Check{Name: "network", State: api.OK})
 

@@ -2814,6 +2814,7 @@ func pApiProjectSourceToPStellarv1ProjectSource(source *api.ProjectSource) *v1.P
 		stellarv1ProjectSource.Hazards = validTexts((*source).Hazards)
 		stellarv1ProjectSource.Docker = pApiComposeFilesToPStellarv1ComposeFiles((*source).Docker)
 		stellarv1ProjectSource.Unpublished = validTexts((*source).Unpublished)
+		stellarv1ProjectSource.Discovered = validTexts((*source).Discovered)
 		pStellarv1ProjectSource = &stellarv1ProjectSource
 	}
 	return pStellarv1ProjectSource
@@ -3255,6 +3256,7 @@ func pStellarv1ProjectSourceToPApiProjectSource(source *v1.ProjectSource) *api.P
 		}
 		apiProjectSource.Hazards = validTexts((*source).Hazards)
 		apiProjectSource.Unpublished = validTexts((*source).Unpublished)
+		apiProjectSource.Discovered = validTexts((*source).Discovered)
 		apiProjectSource.Docker = pStellarv1ComposeFilesToPApiComposeFiles((*source).Docker)
 		pApiProjectSource = &apiProjectSource
 	}

@@ -174,7 +174,7 @@ var (
 	ToDockerNetwork      func(*stellarv1.DockerNetwork) api.DockerNetwork
 	FromDockerConversion func(api.DockerConversion) *stellarv1.DockerConvertRequest
 	ToDockerConversion   func(*stellarv1.DockerConvertRequest) api.DockerConversion
-	//goverter:ignore Progress
+	//goverter:ignore Progress Warning
 	FromDockerConversionResult func(api.DockerConversionResult) *stellarv1.DockerConvertResponse
 	ToDockerConversionResult   func(*stellarv1.DockerConvertResponse) api.DockerConversionResult
 	FromDockerConnection       func(api.DockerConnection) *stellarv1.DockerConnectRequest

@@ -1472,7 +1472,9 @@ type ProjectSource struct {
 	// Unset if nerdctl runs the project, or a file has come from a pipe.
 	Docker *ComposeFiles `protobuf:"bytes,3,opt,name=docker,proto3" json:"docker,omitempty"`
 	// The node's services that publish no port at all of its addresses. An older agent ignores the field.
-	Unpublished   []string `protobuf:"bytes,4,rep,name=unpublished,proto3" json:"unpublished,omitempty"`
+	Unpublished []string `protobuf:"bytes,4,rep,name=unpublished,proto3" json:"unpublished,omitempty"`
+	// The services that a network's discovery has shown to proxies, as NETWORK/SERVICE.
+	Discovered    []string `protobuf:"bytes,5,rep,name=discovered,proto3" json:"discovered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1531,6 +1533,13 @@ func (x *ProjectSource) GetDocker() *ComposeFiles {
 func (x *ProjectSource) GetUnpublished() []string {
 	if x != nil {
 		return x.Unpublished
+	}
+	return nil
+}
+
+func (x *ProjectSource) GetDiscovered() []string {
+	if x != nil {
+		return x.Discovered
 	}
 	return nil
 }
@@ -2187,7 +2196,9 @@ type DockerConvertResponse struct {
 	// Descriptions of the containers that Docker could not connect or start again.
 	Failures []string `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
 	// Empty Docker networks. Containers that refer to a replaced network by its ID need them to start.
-	Placeholders  []string `protobuf:"bytes,4,rep,name=placeholders,proto3" json:"placeholders,omitempty"`
+	Placeholders []string `protobuf:"bytes,4,rep,name=placeholders,proto3" json:"placeholders,omitempty"`
+	// Progress describes a delay instead of a step.
+	Warning       bool `protobuf:"varint,5,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2248,6 +2259,13 @@ func (x *DockerConvertResponse) GetPlaceholders() []string {
 		return x.Placeholders
 	}
 	return nil
+}
+
+func (x *DockerConvertResponse) GetWarning() bool {
+	if x != nil {
+		return x.Warning
+	}
+	return false
 }
 
 type DockerNetworkOutcome struct {
@@ -3198,12 +3216,15 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x06source\x18\x0e \x01(\v2\x19.stellar.v1.ProjectSourceR\x06source\x12\x17\n" +
 	"\anode_id\x18\x0f \x01(\tR\x06nodeId\x12\x1f\n" +
 	"\vjoined_with\x18\x10 \x03(\tR\n" +
-	"joinedWith\"\xfb\x01\n" +
+	"joinedWith\"\x9b\x02\n" +
 	"\rProjectSource\x12@\n" +
 	"\astorage\x18\x01 \x03(\v2&.stellar.v1.ProjectSource.StorageEntryR\astorage\x12\x18\n" +
 	"\ahazards\x18\x02 \x03(\tR\ahazards\x120\n" +
 	"\x06docker\x18\x03 \x01(\v2\x18.stellar.v1.ComposeFilesR\x06docker\x12 \n" +
-	"\vunpublished\x18\x04 \x03(\tR\vunpublished\x1a:\n" +
+	"\vunpublished\x18\x04 \x03(\tR\vunpublished\x12\x1e\n" +
+	"\n" +
+	"discovered\x18\x05 \x03(\tR\n" +
+	"discovered\x1a:\n" +
 	"\fStorageEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x95\x01\n" +
@@ -3272,12 +3293,13 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x10replaceable_macs\x18\x06 \x03(\tR\x0freplaceableMacs\x1a;\n" +
 	"\rDeclaredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb1\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcb\x01\n" +
 	"\x15DockerConvertResponse\x12\x1a\n" +
 	"\bprogress\x18\x01 \x01(\tR\bprogress\x12<\n" +
 	"\bnetworks\x18\x02 \x03(\v2 .stellar.v1.DockerNetworkOutcomeR\bnetworks\x12\x1a\n" +
 	"\bfailures\x18\x03 \x03(\tR\bfailures\x12\"\n" +
-	"\fplaceholders\x18\x04 \x03(\tR\fplaceholders\"\xc4\x04\n" +
+	"\fplaceholders\x18\x04 \x03(\tR\fplaceholders\x12\x18\n" +
+	"\awarning\x18\x05 \x01(\bR\awarning\"\xc4\x04\n" +
 	"\x14DockerNetworkOutcome\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\amanaged\x18\x02 \x01(\bR\amanaged\x12\x18\n" +

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// CaveatPrefix begins the line that has a fix's caveat.
-const CaveatPrefix = "  caveat: "
+// caveatIndent begins the line that has a fix's caveat. A fix itself has only one line.
+const caveatIndent = "  "
 
 // Reboot is the Until of a fix that changes only the running kernel.
 const Reboot = "a reboot"
@@ -24,7 +24,7 @@ func (c Caveat) Line() string {
 	if c == (Caveat{}) {
 		return ""
 	}
-	return CaveatPrefix + c.Text()
+	return caveatIndent + "caveat: " + c.Text()
 }
 
 // Text returns the caveat as a sentence.
@@ -78,9 +78,9 @@ func (f Fix) String() string { return joinDistinct(f.Text, f.Caveat.Line(), "\n"
 
 // CutCaveat splits a text that ends with Fix.String into its two lines. The second is empty if the fix has no caveat.
 func CutCaveat(text string) (first, caveatLine string) {
-	first, caveat, found := strings.Cut(text, "\n"+CaveatPrefix)
+	first, caveat, found := strings.Cut(text, "\n"+caveatIndent)
 	if !found {
 		return text, ""
 	}
-	return first, CaveatPrefix + caveat
+	return first, caveatIndent + caveat
 }

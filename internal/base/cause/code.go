@@ -28,6 +28,7 @@ const (
 	ExitDNS            = "exit-dns"
 	ExitSilent         = "exit-silent"
 	ExitBypassed       = "exit-bypassed"
+	ExitUnused         = "exit-unused"
 	DeviceSilent       = "device-silent"
 	Networkd           = "networkd"
 	NetworkManager     = "network-manager"

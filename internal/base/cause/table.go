@@ -82,6 +82,7 @@ var Kinds = []Kind{
 	{Code: Exit, Traits: Transient},
 	{Code: ExitSilent, Traits: Transient},
 	{Code: ExitDNS},
+	{Code: ExitUnused},
 
 	// Ports.
 	{Code: PortForward, Scope: SeveralNodes, Noun: "port"},

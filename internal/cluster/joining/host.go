@@ -176,8 +176,9 @@ func (j *Joiner) explainRefusal(refusal error, server *pki.Identity) error {
 		return refusal
 	}
 	ranges, _ := j.host.Ranges(netip.PrefixFrom(netip.IPv4Unspecified(), 0)) // none after an error
-	// Match on the message, because the RPC carries only the text of ipam.ErrSubnetInUse.
-	i := slices.IndexFunc(ranges, func(r Range) bool { return strings.Contains(refusal.Error(), "the host uses "+r.Prefix.String()+",") })
+	// The RPC carries only the text of ipam.ErrSubnetInUse, so look for the range among its words.
+	words := strings.FieldsFunc(refusal.Error(), func(r rune) bool { return r == ' ' || r == ',' })
+	i := slices.IndexFunc(ranges, func(r Range) bool { return slices.Contains(words, r.Prefix.String()) })
 	if i < 0 {
 		return refusal
 	}

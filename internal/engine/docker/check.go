@@ -296,7 +296,7 @@ func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Pro
 		return changed, err
 	}
 	call.DryRun = true
-	result, err := k.cl.ConvertDocker(ctx, call, func(string) {})
+	result, err := k.cl.ConvertDocker(ctx, call, func(api.DockerProgress) {})
 	for _, n := range managed {
 		differs := func(o api.DockerNetworkOutcome) bool {
 			needsChange := o.Changed || o.Blocked != ""

@@ -28,7 +28,7 @@ func (releasingAgent) Placements(context.Context) ([]api.Placement, error) {
 
 func (releasingAgent) ChangePlacement(context.Context, api.PlacementChange) error { return nil }
 
-func (a releasingAgent) ConvertDocker(context.Context, api.DockerConversion, func(string)) (api.DockerConversionResult, error) {
+func (a releasingAgent) ConvertDocker(context.Context, api.DockerConversion, func(api.DockerProgress)) (api.DockerConversionResult, error) {
 	outcome := api.DockerNetworkOutcome{Name: "shop_default", Managed: a.blocked != "", Blocked: a.blocked}
 	return api.DockerConversionResult{Networks: []api.DockerNetworkOutcome{outcome}}, a.err
 }

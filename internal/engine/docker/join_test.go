@@ -26,7 +26,7 @@ type joiningAgent struct {
 	changes chan string
 }
 
-func (a joiningAgent) ConvertDocker(_ context.Context, call api.DockerConversion, report func(string)) (result api.DockerConversionResult, err error) {
+func (a joiningAgent) ConvertDocker(_ context.Context, call api.DockerConversion, report func(api.DockerProgress)) (result api.DockerConversionResult, err error) {
 	for _, s := range call.Networks {
 		n := connected
 		n.Managed, n.Restarts = true, append([]api.DockerContainer{{Name: "shop-app-1", Project: "shop"}}, a.others...)
@@ -36,8 +36,8 @@ func (a joiningAgent) ConvertDocker(_ context.Context, call api.DockerConversion
 		case a.hasUncertainMAC && !slices.Contains(call.ReplaceableMACs, "shop-app-1"):
 			n.Blocked, n.UncertainMACs = "a fixed MAC address", map[string]string{"shop-app-1": "06:11:22:33:44:55"}
 		case !call.DryRun:
-			report("stop shop-app-1")
-			report("waiting to retry")
+			report(api.DockerProgress{Message: "stop shop-app-1"})
+			report(api.DockerProgress{Message: "waiting to retry", IsWarning: true})
 			a.changes <- "convert"
 		}
 		result.Networks = append(result.Networks, n)

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hint"
@@ -30,7 +31,7 @@ type execution struct {
 	daemon   daemon
 	persist  func(*conversion) error
 	log      *slog.Logger
-	progress func(string)
+	progress func(api.DockerProgress)
 
 	attempts   map[string]int   // the number of attempts, by step.String()
 	rejections map[string]error // dockerd's last error, by step.String()
@@ -62,8 +63,8 @@ func restartHint() string {
 	return "if this lasts: " + hint.Restart("docker").Quoted() + "; " + cause.DockerRestartEffect
 }
 
-func retryNotice(reason string) string {
-	return "waiting to retry, because " + reason + "; " + restartHint()
+func retryNotice(reason string) api.DockerProgress {
+	return api.DockerProgress{Message: "waiting to retry, because " + reason + "; " + restartHint(), IsWarning: true}
 }
 
 // awaitProcess waits until dockerd runs. It returns false if ctx ends first.
@@ -148,7 +149,7 @@ func (e *execution) awaitHealth(ctx context.Context, s step) {
 func (e *execution) count(s step) {
 	e.attempts[s.String()]++
 	if e.attempts[s.String()] == 1 && len(e.Members) > 0 {
-		e.progress(s.String())
+		e.progress(api.DockerProgress{Message: s.String()})
 	}
 }
 

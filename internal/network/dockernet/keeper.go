@@ -98,7 +98,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			return nil
 		}
 		// k.complete fails only when ctx ends. The error is safe to ignore, because Run then returns anyway.
-		_, _ = k.complete(ctx, k.unfinished, func(string) {})
+		_, _ = k.complete(ctx, k.unfinished, func(api.DockerProgress) {})
 	}
 	var retry, retryStall <-chan time.Time
 	for k.Changed(); ctx.Err() == nil; {
@@ -133,13 +133,13 @@ const progressBuffer = 1024
 
 // submit runs a job on the Keeper.Run goroutine and waits for the result. The job's messages go to the progress
 // callback. Cancelling ctx ends the wait, but does not stop a running job.
-func submit[T any](ctx context.Context, k *Keeper, progress func(string), job func(context.Context, func(string)) (T, error)) (T, error) {
+func submit[T any](ctx context.Context, k *Keeper, progress func(api.DockerProgress), job func(context.Context, func(api.DockerProgress)) (T, error)) (T, error) {
 	var result, none T
 	var err error
-	messages := make(chan string, progressBuffer)
+	messages := make(chan api.DockerProgress, progressBuffer)
 	run := func(ctx context.Context) {
 		defer close(messages)
-		result, err = job(ctx, func(message string) {
+		result, err = job(ctx, func(message api.DockerProgress) {
 			select {
 			case messages <- message:
 			default:
@@ -147,7 +147,7 @@ func submit[T any](ctx context.Context, k *Keeper, progress func(string), job fu
 		})
 	}
 	if k.converting.Load() != nil {
-		progress("wait for an earlier change of Docker's networks")
+		progress(api.DockerProgress{Message: "wait for an earlier change of Docker's networks"})
 	}
 	select {
 	case k.jobs <- run:
@@ -169,7 +169,7 @@ func submit[T any](ctx context.Context, k *Keeper, progress func(string), job fu
 
 // apply carries out the decisions. It saves each network's record, and then makes all required changes to Docker's
 // networks in a single conversion. It returns that conversion and Docker's resulting state.
-func (k *Keeper) apply(ctx context.Context, decisions []decision, h host, progress func(string)) (*conversion, host, error) {
+func (k *Keeper) apply(ctx context.Context, decisions []decision, h host, progress func(api.DockerProgress)) (*conversion, host, error) {
 	c := conversionOf(decisions, h)
 	err := k.store.update(func(all records) {
 		for _, d := range decisions {
@@ -204,7 +204,7 @@ func conversionOf(decisions []decision, h host) *conversion {
 }
 
 // complete runs a saved conversion until it ends or stalls, and records its outcome. It fails only when ctx ends.
-func (k *Keeper) complete(ctx context.Context, c *conversion, progress func(string)) (host, error) {
+func (k *Keeper) complete(ctx context.Context, c *conversion, progress func(api.DockerProgress)) (host, error) {
 	defer k.converting.Store(nil)
 	e := execution{conversion: c, daemon: k.daemon, persist: k.saveConversion, log: k.cfg.Logger, progress: progress}
 	h, err := e.run(ctx)
@@ -274,7 +274,7 @@ func (k *Keeper) Problems() []api.Check {
 // Await runs a maintenance round, and returns the remaining problem of the named Docker network. It returns "" if there
 // is no problem, or if ctx ends first.
 func (k *Keeper) Await(ctx context.Context, name string) string {
-	message, _ := submit(ctx, k, func(string) {}, func(ctx context.Context, _ func(string)) (string, error) {
+	message, _ := submit(ctx, k, func(api.DockerProgress) {}, func(ctx context.Context, _ func(api.DockerProgress)) (string, error) {
 		if !k.round(ctx) {
 			k.Changed() // The round has left work undone. Wake Run, which keeps retrying.
 		}

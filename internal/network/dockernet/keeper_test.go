@@ -116,13 +116,13 @@ func (b *keeperBed) run() (k *Keeper, stop func()) {
 	return k, func() { cancel(); running.Wait() }
 }
 
-func (b *keeperBed) manage(k *Keeper, name string, dryRun bool, progress func(string)) (api.DockerConversionResult, error) {
+func (b *keeperBed) manage(k *Keeper, name string, dryRun bool, progress func(api.DockerProgress)) (api.DockerConversionResult, error) {
 	ctx, cancel := context.WithTimeout(b.t.Context(), 2*wait.Timeout)
 	defer cancel()
 	return k.Convert(ctx, api.DockerConversion{Action: api.DockerManage, DryRun: dryRun, Networks: []api.DockerNetworkSpec{{Name: name, Network: name}}}, progress)
 }
 
-func (b *keeperBed) revert(k *Keeper, name string, progress func(string)) (api.DockerConversionResult, error) {
+func (b *keeperBed) revert(k *Keeper, name string, progress func(api.DockerProgress)) (api.DockerConversionResult, error) {
 	ctx, cancel := context.WithTimeout(b.t.Context(), 2*wait.Timeout)
 	defer cancel()
 	return k.Convert(ctx, api.DockerConversion{Action: api.DockerRevert, Networks: []api.DockerNetworkSpec{{Name: name}}}, progress)
@@ -142,8 +142,8 @@ func (b *keeperBed) stall(k *Keeper) <-chan string {
 	b.locked(func() { b.refused = "shop" })
 	hinted, result := make(chan struct{}, 1), make(chan string, 1)
 	go func() {
-		result <- fmt.Sprint(b.revert(k, "shop", func(message string) {
-			if strings.Contains(message, restartHint()) {
+		result <- fmt.Sprint(b.revert(k, "shop", func(p api.DockerProgress) {
+			if p.IsWarning && strings.Contains(p.Message, restartHint()) {
 				hinted <- struct{}{}
 			}
 		}))
@@ -165,10 +165,10 @@ func TestStalledConversion(t *testing.T) {
 			b.startManaged()
 			k, stop := b.run()
 			result := b.stall(k)
-			if _, err := b.manage(k, "blog", true, func(string) {}); err != nil {
+			if _, err := b.manage(k, "blog", true, func(api.DockerProgress) {}); err != nil {
 				t.Fatalf("another project's dry run: %v", err)
 			}
-			if got, err := b.manage(k, "blog", false, func(string) {}); err != nil || !got.Networks[0].Managed {
+			if got, err := b.manage(k, "blog", false, func(api.DockerProgress) {}); err != nil || !got.Networks[0].Managed {
 				t.Fatalf("another project: %+v: %v", got, err)
 			}
 			if restart {
@@ -177,7 +177,7 @@ func TestStalledConversion(t *testing.T) {
 			}
 			// A revert of wiki would remove that network, although Docker may be unable to create any network.
 			for _, name := range []string{"shop", "wiki"} {
-				if _, err := b.revert(k, name, func(string) {}); api.CodeOf(err) != api.CodeConflict {
+				if _, err := b.revert(k, name, func(api.DockerProgress) {}); api.CodeOf(err) != api.CodeConflict {
 					t.Errorf("a revert of %s: got %v, want a conflict", name, err)
 				}
 			}

@@ -159,7 +159,7 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 			return problem{}, err
 		}
 		d.replacement.Automatic = true
-		if _, h, err = k.apply(ctx, []decision{{replacement: d.replacement}}, h, func(string) {}); err != nil {
+		if _, h, err = k.apply(ctx, []decision{{replacement: d.replacement}}, h, func(api.DockerProgress) {}); err != nil {
 			return problem{}, err
 		}
 		if d.replacement.Abandoned || h.networks[name].isManaged() != (q.action == api.DockerManage) {

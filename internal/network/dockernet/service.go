@@ -15,9 +15,9 @@ import (
 
 // Convert implements server.DockerConverter. If the conversion stalls, Convert blocks until a retry completes it. The
 // Keeper serves other calls meanwhile.
-func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progress func(string)) (api.DockerConversionResult, error) {
+func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progress func(api.DockerProgress)) (api.DockerConversionResult, error) {
 	var run conversionCall
-	result, err := submit(ctx, k, progress, func(ctx context.Context, progress func(string)) (result api.DockerConversionResult, err error) {
+	result, err := submit(ctx, k, progress, func(ctx context.Context, progress func(api.DockerProgress)) (result api.DockerConversionResult, err error) {
 		run.saved = k.store.records()
 		if run.requests, run.decisions, run.before, err = k.evaluate(ctx, call); err != nil {
 			return result, err
@@ -77,7 +77,7 @@ func (c *conversionCall) result(after host) (result api.DockerConversionResult) 
 // replaces an existing network. If Stellar cannot manage the Docker network, CreateIfMissing returns the reason.
 func (k *Keeper) CreateIfMissing(ctx context.Context, name string) (obstacle string, err error) {
 	spec := api.DockerNetworkSpec{Name: name, Network: name, External: true}
-	return submit(ctx, k, func(string) {}, func(ctx context.Context, progress func(string)) (string, error) {
+	return submit(ctx, k, func(api.DockerProgress) {}, func(ctx context.Context, progress func(api.DockerProgress)) (string, error) {
 		defer k.Changed()
 		_, decisions, h, err := k.evaluate(ctx, api.DockerConversion{Action: api.DockerManage, Networks: []api.DockerNetworkSpec{spec}})
 		if api.CodeOf(err) == api.CodeInvalid {

@@ -81,7 +81,7 @@ func (s *stall) refuseCall(call api.DockerConversion, requests []request, decisi
 
 // await blocks until a retry completes the stalled conversion, or until ctx ends. It returns Docker's final state.
 // Before blocking, it reports the reason for the delay through the progress callback.
-func (s *stall) await(ctx context.Context, progress func(string)) (host, error) {
+func (s *stall) await(ctx context.Context, progress func(api.DockerProgress)) (host, error) {
 	progress(retryNotice(s.reason))
 	select {
 	case h := <-s.ended:
@@ -114,7 +114,7 @@ func (k *Keeper) retryStalled(ctx context.Context) {
 		return
 	}
 	s := k.stalled.Load()
-	if h, err := k.complete(ctx, s.rest, func(string) {}); err == nil && k.stalled.Load() == nil {
+	if h, err := k.complete(ctx, s.rest, func(api.DockerProgress) {}); err == nil && k.stalled.Load() == nil {
 		s.ended <- h
 		k.Changed()
 	}

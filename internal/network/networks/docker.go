@@ -18,7 +18,7 @@ import (
 var _ server.DockerConverter = (*Backend)(nil)
 
 // ConvertDocker implements server.DockerConverter.
-func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(string)) (api.DockerConversionResult, error) {
+func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(api.DockerProgress)) (api.DockerConversionResult, error) {
 	result, err := b.Docker.Convert(ctx, call, progress)
 	if p, notStarted := b.Parts(); notStarted == nil && !call.DryRun {
 		p.Manager.publishRecord(ctx)

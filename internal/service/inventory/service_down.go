@@ -159,7 +159,7 @@ func whyNotReady(r api.ServiceInstance) string {
 		if r.State == api.ServiceUnknown || r.Reason == "" {
 			return "fails its probe"
 		}
-		return "fails its probe: " + strings.TrimPrefix(r.Reason, "not ready: ")
+		return "fails its probe: " + strings.TrimPrefix(r.Reason, api.NotReadyPrefix)
 	case api.ReplicaNoAddress:
 		return "has no address"
 	case api.ReplicaStray:

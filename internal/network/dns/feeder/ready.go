@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/ipam"
 )
@@ -64,7 +65,7 @@ func (a *Announcer) Notice(owner ipam.Owner, addr netip.Addr) string {
 		return ""
 	}
 	if failure := a.probeFailure(o); failure != "" {
-		return "not ready: " + failure
+		return api.NotReadyPrefix + failure
 	}
 	return ""
 }
