@@ -26,7 +26,9 @@ func (a *app) portAddCommand() *cobra.Command {
 		Long: "PORT is [ADDRESS:|private:]PORT[-PORT][/udp], as for published ports. TARGET is NAME[:PORT[-PORT]]:\n" +
 			"a container or a service, and by default the same port. The program sees its clients' addresses.\n\n" +
 			"The port is pinned to the target that has the name now. Only that target and its replicas ever\n" +
-			"get the port, and it is closed while none of them runs.\n\n" +
+			"get the port, and it is closed while none of them runs. If another target of that name has\n" +
+			"replaced them on their node and in their network, the repeated command asks whether to pin the\n" +
+			"port to that target.\n\n" +
 			"--pin chooses among several targets of the name, or moves the port to another target, also in\n" +
 			"another network. It takes the target's node. If that node has several targets of the name, it\n" +
 			"takes NODE/PROJECT, or NODE/NAME for a container or an external service. If nothing of that name\n" +
@@ -64,7 +66,7 @@ func (a *app) portAddCommand() *cobra.Command {
 		if cmd.Flags().Changed("masquerade") {
 			spec.Masquerade = masquerade
 		}
-		changed, err := a.announcePort(ctx, cl, spec, stderr)
+		changed, err := a.announcePort(ctx, cl, &spec, stderr)
 		if err != nil {
 			return err
 		}

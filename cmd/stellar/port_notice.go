@@ -5,27 +5,31 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/service/publicports"
 )
 
 // announcePort says what a forwarded port will make public, before the port is added. It then asks for consent if a new
 // or changed port leads to a proxy, or if that is unknown. An error means that the port must not be added.
 //
+// If another target has replaced that of a stored port, announcePort asks whether to pin the port to it, and sets spec.Pin.
+//
 // changes is false for a dry run, and for a port that exists already with the same settings.
-func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.PortForwardSpec, stderr io.Writer) (changes bool, err error) {
-	isDryRun := spec.DryRun
-	isCurrent := !isDryRun && catchUp(ctx, cl)
-	spec.DryRun = true
-	planned, err := cl.AddPortForward(ctx, spec)
+func (a *app) announcePort(ctx context.Context, cl *client.Client, spec *api.PortForwardSpec, stderr io.Writer) (changes bool, err error) {
+	isCurrent := !spec.DryRun && catchUp(ctx, cl)
+	planned, err := planPort(ctx, cl, *spec)
 	if err != nil {
 		return false, err
 	}
+	stored := storedPort(ctx, cl, planned)
+	lacksTarget := stored.TargetNode == "" && stored.Problem != nil && stored.Problem.Code == cause.PortForward
+	isClosed := lacksTarget && spec.Pin == ""
+	isReplaced := isClosed && pinToSuccessor(ctx, cl, spec, &planned)
 	view, err := cl.PreviewPortForward(ctx, planned)
 	if err != nil {
 		view.Gaps = []api.CheckFinding{{Message: "cannot tell what the port makes public: " + err.Error(), Mend: "afterwards: stellar port ls --public"}}
@@ -35,14 +39,17 @@ func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.Port
 		printPortNotice(stderr, port)
 		needsConsent = needsConsent || port.Proxy != nil
 	}
-	a.printProblems(stderr, view.Gaps)
-	if isDryRun {
+	if staysClosed := isClosed && !isReplaced && !spec.DryRun; !staysClosed { // The result of the command says why it is closed.
+		a.printProblems(stderr, view.Gaps)
+	}
+	switch {
+	case spec.DryRun:
 		return false, nil
-	}
-	if isForwarded(ctx, cl, planned) {
+	case isReplaced:
+		return true, a.confirm(printable(fmt.Sprintf("pin port %s to %s in place of %s, which does not run", planned.Listen(), planned.Pin, stored.Pin)))
+	case hasSameSettings(stored, planned):
 		return !isCurrent, nil
-	}
-	if !needsConsent {
+	case !needsConsent:
 		return true, nil
 	}
 	target := planned.Target
@@ -52,15 +59,40 @@ func (a *app) announcePort(ctx context.Context, cl *client.Client, spec api.Port
 	return true, a.confirm(printable("forward port " + planned.Listen() + " to " + target))
 }
 
-// isForwarded reports whether the planned port already exists with the same settings. After an error it returns false,
-// so that the user is asked.
-func isForwarded(ctx context.Context, cl *client.Client, planned api.PortForward) bool {
-	existing, err := cl.PortForwards(ctx, api.PortForwardQuery{})
-	return err == nil && slices.ContainsFunc(existing, func(f api.PortForward) bool {
-		samePort := f.Node == planned.Node && f.Listen() == planned.Listen()
-		sameTarget := f.Network == planned.Network && f.Destination() == planned.Destination() && f.Pin == planned.Pin
-		return samePort && sameTarget && f.AllowFrom == planned.AllowFrom && f.Masquerade == planned.Masquerade
-	})
+func planPort(ctx context.Context, cl *client.Client, spec api.PortForwardSpec) (api.PortForward, error) {
+	spec.DryRun = true
+	return cl.AddPortForward(ctx, spec)
+}
+
+// pinToSuccessor changes spec and its plan if exactly one other target of the port's name runs where the pinned target ran:
+// on its node, and in its network. A namesake elsewhere needs --pin, so that --yes in a script cannot make it public.
+func pinToSuccessor(ctx context.Context, cl *client.Client, spec *api.PortForwardSpec, planned *api.PortForward) bool {
+	moved := *spec
+	moved.Network, moved.Pin = planned.Network, planned.Pin.Node
+	successor, err := planPort(ctx, cl, moved)
+	if moved.Pin == "" || err != nil || successor.Container == "" || successor.Pin.IsSame(planned.Pin) {
+		return false
+	}
+	moved.Pin += "/" + successor.Container // The user confirms this container, and no later one.
+	*spec, *planned = moved, successor
+	return true
+}
+
+// storedPort returns the existing port that has the planned port's node and address. The result is zero if there is none,
+// and after an error, so that the user is asked.
+func storedPort(ctx context.Context, cl *client.Client, planned api.PortForward) api.PortForward {
+	existing, _ := cl.PortForwards(ctx, api.PortForwardQuery{})
+	for _, f := range existing {
+		if f.Node == planned.Node && f.Listen() == planned.Listen() {
+			return f
+		}
+	}
+	return api.PortForward{}
+}
+
+func hasSameSettings(stored, planned api.PortForward) bool {
+	sameTarget := stored.Network == planned.Network && stored.Destination() == planned.Destination() && stored.Pin == planned.Pin
+	return sameTarget && stored.AllowFrom == planned.AllowFrom && stored.Masquerade == planned.Masquerade
 }
 
 func printPortNotice(w io.Writer, p api.PublicPort) {
