@@ -51,7 +51,7 @@ func (b *Backend) probeExit(ctx context.Context, p *parts, spec exitroute.Spec, 
 	if err != nil {
 		return cause.Finding{}, err
 	}
-	if f, err := misroutedExit(spec, n, routes); f.Code != "" || err != nil {
+	if f, err := misroutedExit(spec, n, routes, internetSample(spec)); f.Code != "" || err != nil {
 		return f, err
 	}
 	problem, err := expireAtNextNode(ctx, ns, internetSample(spec))
@@ -65,12 +65,12 @@ func (b *Backend) probeExit(ctx context.Context, p *parts, spec exitroute.Spec, 
 }
 
 // misroutedExit returns a finding if the kernel does not route a container's packets into the tunnel, although it should.
-func misroutedExit(spec exitroute.Spec, n exits.Network, routes []egress.DefaultRoute) (cause.Finding, error) {
+func misroutedExit(spec exitroute.Spec, n exits.Network, routes []egress.DefaultRoute, target netip.Addr) (cause.Finding, error) {
 	for _, r := range routes {
 		if r.IPv6 || r.Ingress == "" || spec.Treatment(r.Ingress, r.Addr) != exitroute.Routed {
 			continue
 		}
-		link, err := egress.ForwardingLink(r.Ingress, r.Addr, internetSample(spec))
+		link, err := egress.ForwardingLink(r.Ingress, r.Addr, target)
 		if err != nil || link == spec.Tunnel {
 			return cause.Finding{}, err
 		}

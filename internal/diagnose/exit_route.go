@@ -105,6 +105,15 @@ func (m exitMember) routeProblem(state exits.State, r egress.DefaultRoute) cause
 	return f
 }
 
+// pathProblem returns a finding if the container's default route r, or the host's routing behind it, does not lead packets
+// for the target to the exit.
+func (m exitMember) pathProblem(state exits.State, r egress.DefaultRoute, target netip.Addr) (cause.Finding, error) {
+	if f := m.routeProblem(state, r); f.Code != "" {
+		return f, nil
+	}
+	return misroutedExit(state.Spec, m.network, []egress.DefaultRoute{r}, target)
+}
+
 // routeProblems returns a finding for each container whose default route does not lead to its exit.
 func routeProblems(state exits.State, members []exitMember) (findings []cause.Finding) {
 	for _, m := range members {

@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/egress"
 	"stellar.io/stellar/internal/linux/exitroute"
 	"stellar.io/stellar/internal/network/exits"
+	"stellar.io/stellar/internal/testx"
 )
 
 func TestExitRouteProblems(t *testing.T) {
@@ -44,6 +46,26 @@ func TestExitRouteProblems(t *testing.T) {
 		}
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestHostRoutesPastTheExit(t *testing.T) {
+	t.Parallel()
+	host := testx.NewNetNS(t)
+	host.Run(t, "sh", "-ec", `sysctl -qw net.ipv4.ip_forward=1
+		for link in br-mail eth0 tunnel; do ip link add $link type bridge; ip link set $link up; done
+		ip address add 172.18.0.1/16 dev br-mail; ip route add default dev eth0; ip route add 198.51.100.1 dev tunnel`)
+	state := exits.State{Spec: exitroute.Spec{Tunnel: "tunnel", Routed: exitroute.Sources{Bridges: []string{"br-mail"}}}}
+	route := egress.DefaultRoute{Addr: netip.MustParseAddr("172.18.0.2"), Ingress: "br-mail"}
+	for target, want := range map[string]string{"198.51.100.1": "", "198.51.100.2": cause.Exit} {
+		var got cause.Finding
+		err := host.Do(func() (err error) {
+			got, err = exitMember{}.pathProblem(state, route, netip.MustParseAddr(target))
+			return err
+		})
+		if err != nil || got.Code != want {
+			t.Errorf("to %s: got %+v and the error %v, want the code %q", target, got, err, want)
 		}
 	}
 }

@@ -29,9 +29,9 @@ func (b *Backend) addExitFacts(ctx context.Context, p *parts, s api.TraceSideSpe
 	if !ok || i < 0 {
 		return err // Another hop reports a missing default route.
 	}
-	if problem := m.routeProblem(state, m.routes[i]); problem.Code != "" {
+	if problem, err := m.pathProblem(state, m.routes[i], s.Remote.Address); problem.Code != "" || err != nil {
 		f.Exit = &trace.Exit{Network: m.network.Name, Node: m.network.Exit, Problem: problem}
-		return nil
+		return err
 	}
 	if m.routes[i].Ingress == "" {
 		return nil // A VPN in the container carries the packets.
@@ -40,7 +40,7 @@ func (b *Backend) addExitFacts(ctx context.Context, p *parts, s api.TraceSideSpe
 	if k := slices.IndexFunc(state.Networks, func(o exits.Network) bool { return o.Name == m.networkOf(m.routes[i]) }); k >= 0 {
 		n = state.Networks[k]
 	}
-	f.Exit = &trace.Exit{Network: n.Name, Node: n.Exit, Problem: b.withServerInFix(p, n.Problem)}
+	f.Exit = &trace.Exit{Network: n.Name, Node: n.Exit, Problem: b.networkProblem(ctx, p, n)}
 	if n.Problem.Code != "" || s.Remote.Address.Is6() {
 		return nil
 	}

@@ -27,26 +27,31 @@ func (x Exposure) AddDocker(network string, n api.DockerNetwork) {
 //
 // If the agent does not answer, the containers stay in x, because an unneeded warning is safer than a missing one.
 func (x Exposure) DropListed(ctx context.Context, cl *client.Client) {
-	if len(x) == 0 {
-		return
+	for network := range x {
+		listed := ListedContainers(ctx, cl, network)
+		x[network] = slices.DeleteFunc(x[network], func(name string) bool { return slices.Contains(listed, name) })
 	}
+}
+
+// ListedContainers returns the names of this node's containers that a network's discovery socket lists. It returns none if
+// the agent does not answer.
+func ListedContainers(ctx context.Context, cl *client.Client, network string) (names []string) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	status, err := cl.Status(ctx)
 	if err != nil {
-		return
+		return nil
 	}
-	for network := range x {
-		detail, err := cl.Network(ctx, network)
-		if err != nil || detail.DiscoverySocket == nil {
-			continue
-		}
-		for _, c := range detail.DiscoverySocket.Containers {
-			if c.Node == status.Node {
-				x[network] = slices.DeleteFunc(x[network], func(name string) bool { return name == c.Name })
-			}
+	detail, err := cl.Network(ctx, network)
+	if err != nil || detail.DiscoverySocket == nil {
+		return nil
+	}
+	for _, c := range detail.DiscoverySocket.Containers {
+		if c.Node == status.Node {
+			names = append(names, c.Name)
 		}
 	}
+	return names
 }
 
 // Announce warns the user that a reverse proxy could make the containers in x public. It prints one message per

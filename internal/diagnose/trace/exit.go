@@ -17,7 +17,7 @@ const WhatExit = "exit"
 // Exit describes the node through which the local container reaches the remote end.
 type Exit struct {
 	Network, Node string
-	Problem       cause.Finding // why the network is blocked on this node; zero if it is not
+	Problem       cause.Finding // why this node does not send the packets to Node; zero if it does
 	MTU           int           // of the path to Node
 	Probe         cause.Finding // why Node has not answered a probe; zero if it has
 	Unsent        error         // why no probe was sent
@@ -32,10 +32,6 @@ func (p *path) toExit() {
 		return
 	case f.IPv6:
 		p.add(WhatExit, e.Node, broken(cause.Exit, "connect by IPv4", "network %s has the exit %s, which carries only IPv4", e.Network, e.Node))
-		return
-	case !f.outRoute().Usable() || f.outRoute().Dev != f.Tunnel.Device:
-		p.add(whatHostRoute, f.Remote.Address.String(),
-			broken(cause.Exit, cause.FixRestart(), "network %s has the exit %s, but its route does not lead to %s: %s", e.Network, e.Node, f.Tunnel.Device, f.outRoute()))
 		return
 	}
 	p.add(whatHostRoute, f.Remote.Address.String(), fine("%s", f.outRoute()))

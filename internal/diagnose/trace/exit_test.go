@@ -43,7 +43,6 @@ func TestPathToExit(t *testing.T) {
 		{"silent", func(f *Facts) { f.Exit.Probe.Code = cause.ExitSilent }, cause.ExitSilent, "server"},
 		{"blocked", func(f *Facts) { f.Exit.Problem.Code = cause.Exit }, cause.Exit, ""},
 		{"IPv6", func(f *Facts) { f.IPv6 = true }, cause.Exit, ""},
-		{"without the routing rule", func(f *Facts) { onHost(f).ReplaceRoute("0.0.0.0/0 via 192.0.2.254 dev eth0") }, cause.Exit, ""},
 		{"without the tunnel", func(f *Facts) { f.Tunnel.Wrong.Code = cause.UDPFiltered }, cause.UDPFiltered, ""},
 	} {
 		p := &path{f: healthy("a")}

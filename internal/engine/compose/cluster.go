@@ -212,7 +212,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	existing, grants, err := cl.Networks(ctx)
 	var kept []string
 	if err == nil {
-		c.keepConfigured(existing, grants, len(services) > 0)
+		c.keepConfigured(ctx, cl, existing, grants, len(services) > 0)
 		left, kept, err = c.leaveAll(ctx, cl, existing)
 	}
 	switch {
@@ -284,17 +284,9 @@ func (c *Cluster) Leave(ctx context.Context, cl *client.Client, project string, 
 			}
 			listed = true
 		}
-		endpoints, err := cl.Endpoints(ctx, "")
+		inUse, err := c.networksInUse(ctx, cl, remaining)
 		if err != nil {
 			return nil, err
-		}
-		inUse := map[string]bool{}
-		for _, e := range endpoints {
-			nameFitsProject := e.Name == "" || strings.HasPrefix(e.Name, c.Plan.Project+"-") || c.Plan.ServiceOf(e.Name) != ""
-			ours := dockerstate.PlainNamespace(e.Namespace) == c.Namespace && nameFitsProject
-			if !ours || slices.Contains(remaining, e.Container) {
-				inUse[e.Network] = true
-			}
 		}
 		if !slices.ContainsFunc(result.Kept, func(name string) bool { return !inUse[name] }) {
 			return result.Kept, nil
@@ -303,6 +295,21 @@ func (c *Cluster) Leave(ctx context.Context, cl *client.Client, project string, 
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// networksInUse returns the networks in which this node has endpoints, except those of the project's removed containers.
+// remaining lists the IDs of the project's other containers.
+func (c *Cluster) networksInUse(ctx context.Context, cl *client.Client, remaining []string) (map[string]bool, error) {
+	endpoints, err := cl.Endpoints(ctx, "")
+	inUse := map[string]bool{}
+	for _, e := range endpoints {
+		nameFitsProject := e.Name == "" || strings.HasPrefix(e.Name, c.Plan.Project+"-") || c.Plan.ServiceOf(e.Name) != ""
+		ours := dockerstate.PlainNamespace(e.Namespace) == c.Namespace && nameFitsProject
+		if !ours || slices.Contains(remaining, e.Container) {
+			inUse[e.Network] = true
+		}
+	}
+	return inUse, err
 }
 
 // missingNetworkError is returned for the external network with this key. It matches ipam.ErrNetworkNotFound.

@@ -1,9 +1,12 @@
 package compose
 
 import (
+	"context"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/engine"
 )
 
@@ -32,4 +35,47 @@ func (p *Plan) Exposure(services []string, scale map[string]int, existing []api.
 		}
 	}
 	return exposure
+}
+
+// NewExposure is like Plan.Exposure, but omits the services that a network has shown to proxies before. So a repeated
+// deployment asks no question. Call it after Select; Record then saves the other services as shown.
+func (c *Cluster) NewExposure(services []string, scale map[string]int, existing []api.Network) engine.Exposure {
+	discovered := filter(c.Source().Discovered, func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "/")
+		network, _ := NetworkNamed(existing, name)
+		return network.Discovery
+	})
+	exposure := engine.Exposure{}
+	for _, service := range services {
+		for network, containers := range c.Plan.Exposure([]string{service}, scale, existing) {
+			if entry := network + "/" + service; len(containers) > 0 && !slices.Contains(discovered, entry) {
+				exposure[network] = append(exposure[network], containers...)
+				discovered = union(discovered, []string{entry})
+			}
+		}
+	}
+	if c.change.Source != nil {
+		c.change.Source.Discovered = discovered
+	}
+	return exposure
+}
+
+// RecordDiscovered saves the services that proxies see now, for NewExposure. `down` calls it before it removes containers,
+// because a network may have got its discovery after the last `up`.
+func (c *Cluster) RecordDiscovered(ctx context.Context, cl *client.Client) {
+	if c.Local.own.Source == nil || c.Line.Switch("dry-run") {
+		return
+	}
+	source := c.Source()
+	for network := range c.Plan.Exposure(c.Plan.Services(nil, false), nil, c.networks(ctx, cl)) {
+		for _, container := range engine.ListedContainers(ctx, cl, network) {
+			if service := c.Plan.ServiceOf(container); service != "" {
+				source.Discovered = union(source.Discovered, []string{network + "/" + service})
+			}
+		}
+	}
+	if !slices.Equal(source.Discovered, c.Source().Discovered) {
+		c.Local.own.Source = &source
+		_ = c.save(ctx, cl, api.PlacementChange{Project: c.Plan.Project, Source: &source}) // After an error, the next `up` asks.
+	}
 }

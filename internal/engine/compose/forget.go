@@ -116,6 +116,11 @@ func leaveUnused(ctx context.Context, env *engine.Env, cl *client.Client, own ap
 	if err != nil {
 		return err
 	}
+	for _, n := range before {
+		if _, exists := NetworkNamed(after, n.Name); !exists && n.Exit != "" {
+			env.Warn("the exit %s stays for a new network called %s; to remove it, on a server: stellar network set %[2]s --exit none", n.Exit, n.Name)
+		}
+	}
 	for _, g := range grants {
 		_, hasSource := NetworkNamed(after, g.From)
 		_, hasTarget := NetworkNamed(after, g.To)

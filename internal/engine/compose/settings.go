@@ -1,10 +1,12 @@
 package compose
 
 import (
+	"context"
 	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/ipam"
 )
 
@@ -56,15 +58,38 @@ func networksToKeep(candidates []api.Network, grants []api.NetworkGrant, movesSe
 	return names
 }
 
-// keepConfigured adds the networks with changed settings to c.Keep, and tells the user.
-func (c *Cluster) keepConfigured(existing []api.Network, grants []api.NetworkGrant, movesServices bool) {
+// keepConfigured adds the networks with changed settings to c.Keep. It tells the user about the project's own networks.
+func (c *Cluster) keepConfigured(ctx context.Context, cl *client.Client, existing []api.Network, grants []api.NetworkGrant, movesServices bool) {
 	candidates := c.networksToLeave(existing)
 	kept := networksToKeep(candidates, grants, movesServices)
 	c.Keep = append(c.Keep, kept...)
 	for _, n := range candidates {
 		settings := changedSettings(n, grants)
-		if len(settings) > 0 && slices.Contains(kept, n.Name) {
-			c.Env.Say("Network %s stays, with its %s. To delete it, type `stellar network rm %[1]s` on a server.", n.Name, strings.Join(settings, ", "))
+		if len(settings) == 0 || !slices.Contains(kept, n.Name) || n.Project != c.Plan.Project {
+			continue
 		}
+		note := "Network " + n.Name + " stays, with its " + strings.Join(settings, ", ") + "."
+		if !c.mayBeInUse(ctx, cl, n) {
+			note += " To delete it, type `stellar network rm " + n.Name + "` on a server."
+		}
+		c.Env.Say("%s", note)
 	}
+}
+
+// mayBeInUse reports whether another machine, another project or a remaining container may need one of the project's networks.
+func (c *Cluster) mayBeInUse(ctx context.Context, cl *client.Client, n api.Network) bool {
+	if n.Nodes > 1 || isNeededByOthers(n, *c.Local.own, c.Local.all) {
+		return true
+	}
+	inDocker, _ := cl.ListDocker(ctx, "") // The call fails on a machine without Docker.
+	hasContainers := func(d api.DockerNetwork) bool { return d.Network == n.Name && len(d.Containers)+len(d.Stopped) > 0 }
+	if slices.ContainsFunc(inDocker, hasContainers) {
+		return true
+	}
+	remaining, err := c.Containers(ctx)
+	if err != nil {
+		return true
+	}
+	inUse, err := c.networksInUse(ctx, cl, remaining)
+	return err != nil || inUse[n.Name]
 }

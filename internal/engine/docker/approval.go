@@ -36,7 +36,7 @@ func (c *Compose) announce(j *joining, recreated []string, exposure engine.Expos
 // container in that network.
 func (c *Compose) exposure(ctx context.Context, cl *client.Client, j *joining, services []string) engine.Exposure {
 	scale, _ := c.line.Scale() // Compose reports a malformed --scale, and then starts nothing.
-	exposure := c.plan.Exposure(services, scale, c.inStellar)
+	exposure := c.cluster.NewExposure(services, scale, c.inStellar)
 	for _, n := range j.connections {
 		if n.Changed && n.Discovery {
 			exposure.AddDocker(n.Network, n.DockerNetwork)

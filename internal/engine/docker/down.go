@@ -33,6 +33,7 @@ func (c *Compose) down(ctx context.Context) error {
 	if err := c.cluster.Explain(ctx); err != nil {
 		return err
 	}
+	c.cluster.RecordDiscovered(ctx, cl)
 	services, err := c.removeContainers(ctx)
 	if err != nil {
 		return err

@@ -53,6 +53,7 @@ func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, services 
 	if err := c.planConnection(ctx, cl, j, services); err != nil {
 		return err
 	}
+	c.cluster.WarnOfLostExits(networks, c.inStellar, cmp.Or(c.composeFiles(""), &api.ComposeFiles{}).Directory)
 	exposure := c.exposure(ctx, cl, j, services)
 	actions := c.announce(j, c.sayRecreations(ctx, services), exposure)
 	if err := c.cluster.Approve(ctx, cl, j.networks, actions); err != nil {

@@ -124,7 +124,7 @@ func (d *deployment) prepareNetworks(ctx context.Context, cl *client.Client, nee
 	if err := errors.Join(d.env.CheckMappings(ctx, need.Mappings, d.env.Warn), d.checkPorts(ctx, cl, need.Ports)); err != nil {
 		return nil, err
 	}
-	actions, err := d.announceExposure(ctx, cl)
+	actions, err := d.announceExposure(ctx, cl, need.Networks)
 	if err != nil {
 		return nil, err
 	}
@@ -140,16 +140,17 @@ func (d *deployment) prepareNetworks(ctx context.Context, cl *client.Client, nee
 	return added, err
 }
 
-// announceExposure announces the containers that the deployment adds to discovery, and the forwarded ports that will lead
-// to them. It returns the actions that the user must confirm.
-func (d *deployment) announceExposure(ctx context.Context, cl *client.Client) (actions []string, err error) {
+// announceExposure announces the containers that the deployment adds to discovery, and an exit that a renamed project has
+// lost. It returns the actions that the user must confirm.
+func (d *deployment) announceExposure(ctx context.Context, cl *client.Client, networks []compose.Network) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
 	existing, _, err := cl.Networks(ctx)
 	if err != nil {
 		return nil, err
 	}
-	exposure := d.plan.Exposure(d.services, d.scale, existing)
+	d.cluster.WarnOfLostExits(networks, existing, "")
+	exposure := d.cluster.NewExposure(d.services, d.scale, existing)
 	exposure.DropListed(ctx, cl)
 	return exposure.Announce(d.env), nil
 }
@@ -239,6 +240,7 @@ func (c *Compose) removeNew(ctx context.Context, before []Container) error {
 
 // down removes the containers, and then leaves the networks that no container of this node uses.
 func (c *Compose) down(ctx context.Context, cl *client.Client) error {
+	c.cluster.RecordDiscovered(ctx, cl)
 	if served, err := c.cluster.RemoveDeleted(ctx); served || err != nil {
 		if err == nil {
 			c.cluster.Down(ctx, cl, c.line.Args)
