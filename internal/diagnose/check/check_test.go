@@ -251,7 +251,7 @@ func TestJudge(t *testing.T) {
 			f.Routes[0].State, f.Routes[0].Gateway = routes.NotAdjacent, netip.Addr{}
 		}, []string{cause.NotAdjacent}},
 		{"networkd", func(f *Facts) {
-			f.Machine.Managers = []Manager{missing(cause.Networkd, "a.network"), missing(cause.Networkd, "b.conf")}
+			f.Machine.Managers = []Manager{missing(cause.Networkd, networkdLinks), missing(cause.Networkd, networkdRoutes)}
 		}, []string{cause.Networkd, cause.Networkd}},
 		{"connections", func(f *Facts) { f.Machine.Connections, f.Machine.ConnectionLimit = 262100, 262144 }, []string{cause.Connections}},
 		{"many connections", func(f *Facts) { f.Machine.Connections, f.Machine.ConnectionLimit = 240000, 262144 }, []string{cause.Connections}},

@@ -191,5 +191,5 @@ type Port struct {
 type Manager struct {
 	Code   string // Networkd or NetworkManager
 	Does   string // what is wrong with that
-	DropIn string // what keeps it from that
+	DropIn DropIn // what keeps it from that
 }

@@ -44,7 +44,7 @@ func (j *judgement) machine() {
 	}
 	for _, n := range m.Managers {
 		name := map[string]string{cause.Networkd: "systemd-networkd", cause.NetworkManager: "NetworkManager"}[n.Code]
-		j.warn(n.Code, name, name+" runs and "+n.Does, fmt.Sprintf("install %s (it is in packaging/systemd); then: %s", n.DropIn, hint.Reload(name)))
+		j.warn(n.Code, name, name+" runs and "+n.Does, n.DropIn.install().Then(hint.Reload(name)).String())
 	}
 	j.connections()
 	need := len(j.f.Endpoints) + len(j.f.Peers)

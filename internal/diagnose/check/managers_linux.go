@@ -38,9 +38,9 @@ func managers(root string, hasRules bool) []Manager {
 	var out []Manager
 	if any("run/systemd/netif/state") {
 		if !any(networkdDropIns...) {
-			out = append(out, missing(cause.Networkd, "/etc/systemd/network/10-stellar.network"))
+			out = append(out, missing(cause.Networkd, networkdLinks.below(root)))
 		}
-		const dropIn = "/etc/systemd/networkd.conf.d/10-stellar.conf"
+		dropIn := networkdRoutes.below(root)
 		if removesForeign(root, "ManageForeignRoutes") {
 			out = append(out, Manager{cause.Networkd, "removes Stellar's routes whenever it starts: ManageForeignRoutes= of networkd.conf is not no", dropIn})
 		} else if hasRules && removesForeign(root, "ManageForeignRoutingPolicyRules") {
@@ -48,13 +48,13 @@ func managers(root string, hasRules bool) []Manager {
 		}
 	}
 	if any("run/NetworkManager/no-stub-resolv.conf", "run/NetworkManager/NetworkManager.pid", "run/NetworkManager/devices") && !any(nmDropIns...) {
-		out = append(out, missing(cause.NetworkManager, "/etc/NetworkManager/conf.d/10-stellar-nm.conf"))
+		out = append(out, missing(cause.NetworkManager, networkManagerLinks.below(root)))
 	}
 	return out
 }
 
-func missing(code, dropIn string) Manager {
-	return Manager{code, "may change Stellar's links and routes: " + dropIn + " is missing", dropIn}
+func missing(code string, dropIn DropIn) Manager {
+	return Manager{code, "may change Stellar's links and routes: " + dropIn.Path + " is missing", dropIn}
 }
 
 // removesForeign reports whether a setting, which is on by default, lets networkd remove what it

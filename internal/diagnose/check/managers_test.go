@@ -100,3 +100,19 @@ func TestManagesForeignRules(t *testing.T) {
 		}
 	}
 }
+
+func TestDropInsEqualThePackagedFiles(t *testing.T) {
+	t.Parallel()
+	for name, dropIn := range map[string]DropIn{
+		"10-stellar.network": networkdLinks, "10-stellar-networkd.conf": networkdRoutes, "10-stellar-nm.conf": networkManagerLinks,
+	} {
+		text, err := os.ReadFile("../../../packaging/systemd/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		settings := slices.DeleteFunc(strings.Split(string(text), "\n"), func(line string) bool { return line == "" || line[0] == '#' })
+		if !slices.Equal(dropIn.Lines, settings) {
+			t.Errorf("%s has %q, but the fix writes %q", name, settings, dropIn.Lines)
+		}
+	}
+}
