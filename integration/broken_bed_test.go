@@ -118,7 +118,7 @@ func newBrokenLAN(t *testing.T, mode string, ipv6 bool) *brokenCluster {
 		connectLANIPv6(t, b.lan)
 	}
 	for i := range 3 {
-		b.add(create(t, b.lan, i, nodeOptions{mode: mode}))
+		b.add(create(t, b.lan, i, nodeOptions{mode: mode, config: "# A fix may add settings here.\n"}))
 	}
 	a := b.nodes["a"]
 	a.startAgent("--init")
@@ -224,6 +224,15 @@ func (b *brokenCluster) add(n *node) *node {
 	return n
 }
 
+// configFile returns the path of the agent's configuration file. The node must have one.
+func (n *node) configFile() string {
+	i := slices.Index(n.flags, "--config")
+	if i < 0 {
+		n.t.Fatalf("node %s has no configuration file", n.name)
+	}
+	return n.flags[i+1]
+}
+
 func (n *node) root() string { return filepath.Join(n.dir, "root") }
 
 // wreck sets a broken set-up up.
@@ -290,13 +299,13 @@ func (b *brokenCluster) awaitLeaderWithout(t *testing.T, away []string) {
 	}
 }
 
-// mend undoes a set-up and waits until no node finds anything any more. undo is the set-up's Undo or Reset.
-func (b *brokenCluster) mend(t *testing.T, s broken.Setup, undo string) {
+// mend undoes a set-up and waits until no node finds anything any more.
+func (b *brokenCluster) mend(t *testing.T, s broken.Setup) {
 	t.Helper()
 	clear(b.firewalls)
 	b.changes = nil
 	if s.Bed == broken.DockerBed {
-		b.mustRun(t, s.On, undo)
+		b.mustRun(t, s.On, s.Undo)
 		b.resetDocker(t)
 		return
 	}
@@ -304,7 +313,7 @@ func (b *brokenCluster) mend(t *testing.T, s broken.Setup, undo string) {
 		b.stopFirewalld()
 		b.stopFirewalld = nil
 	}
-	b.mustRun(t, s.On, undo)
+	b.mustRun(t, s.On, s.Undo)
 	for _, name := range s.Pause {
 		_ = b.nodes[name].agent.Process.Signal(syscall.SIGCONT)
 	}

@@ -60,18 +60,29 @@ func (b *brokenCluster) awaitFinding(t *testing.T, node, code string) (finding a
 	return finding
 }
 
-// proves runs the fix that the commands have printed, and those of the set-up's further causes. Then the user's traffic must pass,
-// the commands must be content, and nothing else may have opened. All that must still hold later; see lasts.
+// doByHand runs the scripts that stand for what a person does.
+func (b *brokenCluster) doByHand(t *testing.T, scripts []broken.Script) {
+	t.Helper()
+	for _, script := range scripts {
+		if service, isRestart := strings.CutPrefix(script.Run, "systemctl restart "); isRestart {
+			b.restart(t, script.On, service)
+		} else {
+			b.mustRun(t, script.On, script.Run)
+		}
+	}
+}
+
+// proves runs the fix that the commands have printed, and those of the set-up's further causes. The fix is zero if it is
+// prose. Then the user's traffic must pass, the commands must find nothing, and nothing else may have opened. All that must still hold later; see lasts.
 func (b *brokenCluster) proves(t *testing.T, s broken.Setup, commands []string, fix broken.Fix) {
 	t.Helper()
 	if !s.Passes {
 		b.awaitCut(t, s)
 	}
-	for _, edit := range s.Edit {
-		b.mustRun(t, edit.On, edit.Run)
-	}
+	b.doByHand(t, s.ByHand)
 	others := b.probeBystanders(s, fix)
 	b.apply(t, fix)
+	b.doByHand(t, s.Afterwards)
 	when := "after the fix of " + strings.Join(commands, " and ")
 	for _, code := range s.Then {
 		if code == cause.AgentDown { // An agent that starts may repair the fault by itself.
@@ -90,31 +101,38 @@ func (b *brokenCluster) proves(t *testing.T, s broken.Setup, commands []string, 
 	b.lasts(t, s, commands, others)
 }
 
-// awaitRepaired waits until the user's traffic passes, the commands are content, and nothing else has changed.
+// awaitRepaired waits until the user's traffic passes, check finds nothing, and nothing else has changed. If trace is among
+// the commands, it must name no cause.
 func (b *brokenCluster) awaitRepaired(t *testing.T, when string, s broken.Setup, commands []string, others bystanders) {
 	t.Helper()
 	b.awaitOpen(t, when, slices.Concat(s.Traffic, others.open))
-	for _, command := range commands {
-		if err := wait.Poll(func() error { return b.content(s, command) }); err != nil {
+	if err := wait.Poll(func() error { return b.checkPasses(s) }); err != nil {
+		t.Errorf("%s: %v", when, err)
+	}
+	if slices.Contains(commands, "trace") {
+		if err := wait.Poll(func() error { return b.tracePasses(s) }); err != nil {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
 	b.awaitClosed(t, when, slices.Concat(s.Closed, others.closed))
 }
 
-// content returns an error while trace names a cause, or while check finds an error or the set-up's cause. Other warnings may
-// remain, such as that of a published port which the set-up's firewall closes on purpose.
-func (b *brokenCluster) content(s broken.Setup, command string) error {
-	if command == "trace" {
-		named, text, err := b.traced(s)
-		if err == nil && named.Code != "" {
-			return fmt.Errorf("trace still says: %s", text)
-		}
-		return err
-	}
+// checkPasses returns an error while check finds anything but the warnings that the set-up lists in its field remains.
+func (b *brokenCluster) checkPasses(s broken.Setup) error {
 	found, err := b.check(b.nodes[s.At])
-	if slices.ContainsFunc(found, func(f api.CheckFinding) bool { return f.Severity == api.SeverityError || f.Code == s.Code }) {
+	found = slices.DeleteFunc(found, func(f api.CheckFinding) bool {
+		return f.Severity == api.SeverityWarning && slices.Contains(s.Remains, f.Code)
+	})
+	if len(found) > 0 {
 		return fmt.Errorf("check still finds:%s", findingsText(found))
+	}
+	return err
+}
+
+func (b *brokenCluster) tracePasses(s broken.Setup) error {
+	named, text, err := b.traced(s)
+	if err == nil && named.Code != "" {
+		return fmt.Errorf("trace still says: %s", text)
 	}
 	return err
 }
@@ -133,6 +151,12 @@ func (b *brokenCluster) apply(t *testing.T, fix broken.Fix) {
 			if service, isRestart := strings.CutPrefix(command, "systemctl restart "); isRestart {
 				b.restart(t, node, service)
 				continue
+			}
+			if strings.HasPrefix(command, "systemctl reload ") { // The bed runs no network manager.
+				continue
+			}
+			if strings.HasPrefix(command, "stellar agent config ") {
+				command += " --config " + b.nodes[node].configFile()
 			}
 			if strings.HasPrefix(command, "stellar ") && !strings.HasPrefix(command, "stellar compose ") {
 				command += " --yes"

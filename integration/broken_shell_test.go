@@ -59,7 +59,8 @@ func (b *brokenCluster) installFirewalls(n *node, kind string) {
 // env are the variables of the set-ups' commands on a node.
 func (b *brokenCluster) env(n *node) []string {
 	out := append(os.Environ(), n.addressEnv(), "UPLINK=eth0", "BRIDGE=stellar0", "NETWORK=172.16.0.0/12", "ROUTER=192.0.2.254", "PORT=port2",
-		"DATA_DIR="+filepath.Join(n.dir, "data"), "ROOT="+n.root(), "CLOCK="+filepath.Join(n.dir, "clock"))
+		"DATA_DIR="+filepath.Join(n.dir, "data"), "ROOT="+n.root(), "CLOCK="+filepath.Join(n.dir, "clock"),
+		"WRAPPER="+filepath.Join(n.dir, "wrapped"))
 	for i, name := range []string{"A", "B", "C"} {
 		gateway := fmt.Sprintf("172.16.%d.1", 4*i)
 		if b.mode == config.ModeRouted {

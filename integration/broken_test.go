@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -35,8 +34,8 @@ func TestBrokenSample(t *testing.T) {
 }
 
 // TestBroken breaks real nodes in each way of testdata/broken. `stellar check` and `stellar trace` must name the right
-// cause first, and find nothing in a healthy set-up. Each fix that is a command must let the user's traffic pass, and
-// open nothing else.
+// cause first, and find nothing in a healthy set-up. After each fix, the user's traffic must pass, check must find
+// nothing, and nothing else may have opened.
 func TestBroken(t *testing.T) {
 	t.Parallel()
 	applySetups(t, false)
@@ -78,7 +77,7 @@ func applyInTurn(owner *testing.T, setups []broken.Setup) {
 				b.finds(t, s)
 			}
 		})
-		if !passed {
+		if !passed || s.Lasting {
 			b = nil
 		}
 	}
@@ -90,7 +89,7 @@ type outcome struct {
 	by    map[string]string // command: the code it named, "" for none
 	// advice has the fix of each command that has named the right cause.
 	advice map[string]advice
-	// run and prose list the commands whose fix was run, and those whose fix is no command.
+	// run and prose list the commands whose fix was carried out, and those whose fix is no command.
 	run, prose []string
 }
 
@@ -141,19 +140,15 @@ func (b *brokenCluster) finds(t *testing.T, s broken.Setup) {
 			t.Errorf("the fix of %s was not run", other)
 		}
 	}
-	switch {
-	case len(o.prose) > 0 && s.Prose == "":
-		t.Errorf("the fix of %v is no command, and the set-up's field prose gives no reason", o.prose)
-	case len(o.prose) == 0 && s.Prose != "":
+	if len(o.prose) == 0 && s.Prose != "" {
 		t.Error("the set-up has the field prose, but no command has printed prose")
 	}
 }
 
-// round breaks the bed, types the commands, proves the first fix that is a command, and mends the bed. other is the command
+// round breaks the bed, types the commands, proves the first fix, and restores the bed. other is the command
 // whose different fix is still to be proved, if there is one.
 func (b *brokenCluster) round(t *testing.T, s broken.Setup, commands []string) (o outcome, other string) {
 	t.Helper()
-	undo := s.Undo
 	b.wreck(t, s)
 	o = b.diagnose(t, s, commands)
 	var first broken.Fix
@@ -162,24 +157,27 @@ func (b *brokenCluster) round(t *testing.T, s broken.Setup, commands []string) (
 		if !named {
 			continue
 		}
-		if len(s.Edit) > 0 {
+		if len(s.ByHand) > 0 && s.Prose == "" {
 			a.text = broken.AfterFirstStep(a.text)
 		}
-		switch fix, isCommand := b.resolve(t, a); {
-		case !isCommand:
+		fix, isCommand := b.resolve(t, a)
+		if !isCommand && s.Prose == "" {
+			t.Fatalf("the fix of %s is no command, and the set-up lacks the fields prose and by-hand", command)
+		}
+		if !isCommand {
 			o.prose = append(o.prose, command)
-		case s.NotRun != "":
-		case len(o.run) == 0 || reflect.DeepEqual(fix, first):
+		}
+		if len(o.run) == 0 || reflect.DeepEqual(fix, first) {
 			o.run, first = append(o.run, command), fix
-		default:
+		} else {
 			other = command
 		}
 	}
-	if len(o.run) > 0 {
-		undo = cmp.Or(s.Reset, s.Undo)
-		b.proves(t, s, o.run, first)
+	if isCommand := len(first.Commands) > 0; isCommand && s.Prose != "" { // Only the other command's fix is prose.
+		s.ByHand = nil
 	}
-	b.mend(t, s, undo)
+	b.proves(t, s, o.run, first)
+	b.mend(t, s)
 	return o, other
 }
 
@@ -300,5 +298,5 @@ func (b *brokenCluster) findsNothing(t *testing.T, s broken.Setup) {
 	if len(s.From) > 0 {
 		b.nodes["a"].wantHops(t, s.Name, s.From, s.To, "--ipv6="+strconv.FormatBool(s.IPv6))
 	}
-	b.mend(t, s, s.Undo)
+	b.mend(t, s)
 }

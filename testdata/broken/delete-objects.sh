@@ -3,11 +3,11 @@
 # set-up has added to the cluster.
 set -e
 docker ps -a --format '{{.Names}}' | grep -vxE 'proxy|wiki|blog' | xargs -r docker rm -fv
+for project in diary mail post; do
+  stellar service forget "$project" --yes || true # The machine may have no record of the project.
+done
+docker volume prune -af
 for network in $(docker network ls -f type=custom --format '{{.Name}}' | grep -vxE 'edge|office'); do
-  if [ "$network" = diary_default ]; then
-    docker volume prune -af
-    stellar service forget diary --yes || true # The machine may have no record of the project.
-  fi
   stellar docker disconnect "$network" --yes || true # The network may not be connected.
   docker ps -qf network="$network" | xargs -rn1 docker network disconnect "$network"
   docker network rm -f "$network"
@@ -21,4 +21,7 @@ done
 stellar network grants -o name | xargs -rL1 stellar network deny
 for network in $(stellar network ls -o name | grep -vxE 'default|edge|office'); do
   stellar network rm "$network" --force --yes
+done
+for network in mail games mail-default post-default; do
+  stellar network set "$network" --exit none
 done

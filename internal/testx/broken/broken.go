@@ -58,12 +58,13 @@ type Setup struct {
 	Traffic      []Probe  `toml:"traffic"`       // what the user needs
 	Closed       []Probe  `toml:"closed"`        // what no fix may open
 	Passes       bool     `toml:"passes"`        // the fault does not stop Traffic
-	Edit         []Script `toml:"edit"`          // the edit of a file with which the fix begins
+	ByHand       []Script `toml:"by-hand"`       // what a person does for a fix that is prose, or for the first step of a fix
+	Afterwards   []Script `toml:"afterwards"`    // what a person does after the fix's commands
 	Instead      string   `toml:"instead"`       // the destination that the fix tells the user to use instead
 	Then         []string `toml:"then"`          // the codes of further causes, whose fixes are run next
-	Reset        string   `toml:"reset"`         // replaces Undo after a fix has run
 	Prose        string   `toml:"prose"`         // why the fix is no command
-	NotRun       string   `toml:"not-run"`       // why the bed cannot run the fix
+	Remains      []string `toml:"remains"`       // the codes that check may still find after the fix
+	Lasting      bool     `toml:"lasting"`       // The fix changes the cluster for good.
 }
 
 // IsHealthy reports whether the commands must find nothing in the set-up.
@@ -137,8 +138,6 @@ func (s *Setup) validate() error {
 	switch {
 	case s.Name == "" || s.About == "" || s.On == "":
 		return errors.New("name, about and on are required")
-	case s.Undo == "" && s.Bed != DockerBed: // The test resets the Docker bed by itself.
-		return errors.New("undo is required")
 	case len(s.Trace) != 2 && !slices.Equal(s.Find, []string{"check"}):
 		return errors.New("trace needs a source and a destination")
 	case len(s.Traffic) == 0:
@@ -154,8 +153,8 @@ func (s *Setup) validateBroken() error {
 		return errors.New("code and break are required")
 	case len(s.Find) == 0 || slices.ContainsFunc(s.Find, isUnknown):
 		return errors.New("find needs check, trace or both")
-	case s.Prose != "" && s.NotRun != "":
-		return errors.New("prose and not-run exclude each other")
+	case s.Prose != "" && len(s.ByHand) == 0:
+		return errors.New("prose needs by-hand, which says what a person does instead of a command")
 	}
 	return nil
 }

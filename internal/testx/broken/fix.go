@@ -28,7 +28,7 @@ const checkCommand = "stellar check"
 
 var (
 	// program matches the start of a command.
-	program = regexp.MustCompile(`^(stellar|docker|systemctl|sysctl|ip|bridge|tc|nft|nsenter|ufw|firewall-cmd|fail2ban-client|ip6?tables(-nft|-legacy)?) `)
+	program = regexp.MustCompile(`^(stellar|docker|systemctl|sysctl|ip|bridge|tc|nft|nsenter|sh|ufw|firewall-cmd|fail2ban-client|ip6?tables(-nft|-legacy)?) `)
 	// sentence matches prose whose subject is a command, such as "stellar check tells why".
 	sentence = regexp.MustCompile(` (tells|shows) `)
 	// introduction matches the machine or the condition that precedes a command.
@@ -37,8 +37,8 @@ var (
 	// remark matches the words that may follow a command within its clause.
 	remark = regexp.MustCompile(`( \([^()]*\)|, and .*)$`)
 
-	serviceInWords = regexp.MustCompile(`\b(start|stop|restart) the service ([\w-]+)`)
-	serviceOpenRC  = regexp.MustCompile(`\brc-service ([\w-]+) (start|stop|restart)`)
+	serviceInWords = regexp.MustCompile(`\b(start|stop|restart|reload) the service ([\w-]+)`)
+	serviceOpenRC  = regexp.MustCompile(`\brc-service ([\w-]+) (start|stop|restart|reload)`)
 )
 
 // ParseFix returns the commands with which a printed fix begins. If the fix begins with prose, ParseFix returns the fix's

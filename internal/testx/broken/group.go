@@ -3,6 +3,7 @@ package broken
 import (
 	"cmp"
 	"fmt"
+	"slices"
 )
 
 // Group is a list of set-ups that can share one cluster.
@@ -19,11 +20,13 @@ const (
 )
 
 // Groups shares set-ups out to groups by the kind of cluster that they need. Neighbours in the list tend to take equally
-// long, so the groups of one kind get set-ups in turn.
+// long, so the groups of one kind get set-ups in turn. The lasting set-ups come last, so that no cluster is replaced.
 func Groups(setups []Setup) (groups []Group) {
 	var kinds []string
 	byKind := map[string][]Setup{}
-	for _, s := range setups {
+	lasting := slices.DeleteFunc(slices.Clone(setups), func(s Setup) bool { return !s.Lasting })
+	others := slices.DeleteFunc(slices.Clone(setups), func(s Setup) bool { return s.Lasting })
+	for _, s := range slices.Concat(others, lasting) {
 		if byKind[s.kind()] == nil {
 			kinds = append(kinds, s.kind())
 		}
