@@ -7,7 +7,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/feature"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/noderules/layout"
@@ -29,8 +28,8 @@ type ConnectedContainer struct {
 }
 
 // connectedFindings reports what cuts a container off from other machines in a connected Docker network, where the
-// container keeps its Docker interface and gets a second one from Stellar.
-func (f *Facts) connectedFindings(in Inside, path trace.Facts) (found []api.CheckFinding) {
+// container keeps its Docker interface and gets a second one from Stellar. remote is an address in that network.
+func (f *Facts) connectedFindings(in Inside, remote netip.Addr) (found []api.CheckFinding) {
 	c := in.Connected
 	if !c.Address.IsValid() {
 		return nil
@@ -43,8 +42,9 @@ func (f *Facts) connectedFindings(in Inside, path trace.Facts) (found []api.Chec
 		fix := cause.Fix{Text: cause.FixEndpoint(in.Who)}
 		found = append(found, newFinding(cause.Warning, cause.ContainerFilter, in.Who, message, fix))
 	}
-	route := in.IPv4.RouteTo(path.Remote.Address)
-	if isDiverted := route.Usable() && route.Dev != in.Ifname && in.hasRouteToNetwork(); !isDiverted && !c.FirewallBlocks {
+	route := in.IPv4.RouteTo(remote)
+	isDiverted := route.Usable() && route.Dev != in.Ifname && in.hasRouteToNetwork()
+	if !isDiverted && !c.FirewallBlocks {
 		return found
 	}
 	fix := cause.Fix{Text: restartVPN + " " + c.Name}

@@ -11,7 +11,6 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/nsx"
@@ -24,7 +23,7 @@ func (c *collector) containers(ctx context.Context) error {
 	for attempt := 1; ; attempt++ {
 		err := c.evaluateContainers()
 		found := c.f.ContainerFindings
-		failed := slices.ContainsFunc(found, func(f api.CheckFinding) bool { return f.Severity == api.SeverityError })
+		failed := slices.ContainsFunc(found, isError)
 		awaitsRepair := c.f.AgentDown == "" && slices.ContainsFunc(found, isRepairedByAgent)
 		if !failed || attempt == guardLooks || attempt > 1 && !awaitsRepair {
 			return err

@@ -58,29 +58,28 @@ func (f *Facts) containerFindings() (found []api.CheckFinding) {
 // findingsOf returns the findings about one endpoint. It stops at an error, because more may be consequences.
 // Without an agent, in is zero.
 func (f *Facts) findingsOf(e netsetup.Endpoint, in Inside) (found []api.CheckFinding) {
-	add := func(more []api.CheckFinding) (failed bool) {
-		found = append(found, more...)
-		return slices.ContainsFunc(more, func(c api.CheckFinding) bool { return c.Severity == api.SeverityError })
-	}
-	path := f.pathFrom(e, in)
-	if add(trace.ContainerFindings(&path)) {
-		return found
-	}
-	if in.IPv4 != nil && (add(f.connectedFindings(in, path)) || add(routeFindings(in, path))) {
-		return found
-	}
+	own := f.pathFrom(e, in)
+	paths := append([]trace.Facts{own}, in.otherPaths(own)...)
 	if f.usesIPv6(e, in) {
-		path.UseIPv6(f.IPv6.Prefix, netsetup.IPv6Gateway)
-		path.Host, path.Container = &f.IPv6.Snapshot, in.IPv6
-		add(trace.ContainerFindings(&path))
+		ipv6 := own
+		ipv6.UseIPv6(f.IPv6.Prefix, netsetup.IPv6Gateway)
+		ipv6.Host, ipv6.Container = &f.IPv6.Snapshot, in.IPv6
+		paths = append(paths, ipv6)
+	}
+	for _, path := range paths {
+		if found = append(found, trace.ContainerFindings(&path)...); slices.ContainsFunc(found, isError) {
+			return found
+		}
 	}
 	if in.LacksResolver {
 		message := in.Who + " has no DNS server at 127.0.0.11: its nftables table `ip stellar` is missing"
 		fix := cause.Fix{Text: cause.FixEndpoint(in.Who)}
 		found = append(found, newFinding(cause.Warning, cause.ContainerDNS, in.Who, message, fix))
 	}
-	return found
+	return append(found, f.connectedFindings(in, own.Remote.Address)...)
 }
+
+func isError(f api.CheckFinding) bool { return f.Severity == api.SeverityError }
 
 // pathFrom returns the path from an endpoint to an address of its network that lies behind its gateway.
 func (f *Facts) pathFrom(e netsetup.Endpoint, in Inside) trace.Facts {
@@ -102,20 +101,22 @@ func (f *Facts) pathFrom(e netsetup.Endpoint, in Inside) trace.Facts {
 	return path
 }
 
-// routeFindings evaluates a container's routes to other networks, for its replies, and to the outside.
-func routeFindings(in Inside, path trace.Facts) (found []api.CheckFinding) {
+// otherPaths returns variants of a container's own path: to its other networks, for its replies, and to the outside.
+func (in Inside) otherPaths(own trace.Facts) (paths []trace.Facts) {
+	if in.IPv4 == nil {
+		return nil
+	}
 	for _, t := range in.Targets {
-		toTarget := path
-		toTarget.Remote.Address = t.Addr
-		toTarget.Endpoint.Siblings = slices.DeleteFunc(slices.Clone(in.Siblings), func(dev string) bool {
+		path := own
+		path.Remote.Address = t.Addr
+		path.Endpoint.Siblings = slices.DeleteFunc(slices.Clone(in.Siblings), func(dev string) bool {
 			return slices.Contains(t.By, dev)
 		})
-		if found = trace.RouteFindings(&toTarget); found != nil {
-			return found
-		}
+		paths = append(paths, path)
 	}
-	path.Remote = api.TraceEnd{Kind: api.TraceOutside, Address: outsider[publish.Anyone]}
-	reply := path
+	outside := own
+	outside.Remote = api.TraceEnd{Kind: api.TraceOutside, Address: outsider[publish.Anyone]}
+	reply := outside
 	reply.Bound = true
 	for _, dev := range in.Siblings { // Without the source rule, a reply to that network would leave by dev.
 		if addrs := in.IPv4.AddrsOf(dev); len(addrs) > 0 {
@@ -123,12 +124,12 @@ func routeFindings(in Inside, path trace.Facts) (found []api.CheckFinding) {
 		}
 	}
 	if len(in.Siblings) > 0 || !in.Out && len(in.IPv4.Defaults()) > 0 {
-		found = trace.RouteFindings(&reply)
+		paths = append(paths, reply)
 	}
-	if found != nil || in.SkipDefault {
-		return found
+	if !in.SkipDefault {
+		paths = append(paths, outside)
 	}
-	return trace.DefaultRouteFindings(&path)
+	return paths
 }
 
 // usesIPv6 reports whether an endpoint has an IPv6 address, according to the agent or to the host's kernel.

@@ -21,7 +21,11 @@ func ContainerFindings(f *Facts) []api.CheckFinding {
 	}
 	p.hostLink()
 	if p.containerLink() {
-		p.containerRoute()
+		if f.Remote.Kind == api.TraceOutside && !f.Bound {
+			p.add(whatRoute, f.Local.String(), f.defaultRoute())
+		} else {
+			p.containerRoute()
+		}
 		p.containerNeighbour()
 	}
 	if !f.Routed && !f.IPv6 {

@@ -1,8 +1,8 @@
 package trace
 
 import (
+	"net/netip"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -11,13 +11,6 @@ import (
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/nlx"
 )
-
-// RouteFindings evaluates only the container's route to f.Remote.
-func RouteFindings(f *Facts) []api.CheckFinding {
-	p := &path{f: f}
-	p.containerRoute()
-	return p.findings
-}
 
 // routeInContainer returns the container's route to Remote.
 func (f *Facts) routeInContainer() host.Route {
@@ -29,13 +22,14 @@ func (f *Facts) routeInContainer() host.Route {
 }
 
 // containerRoute adds the hop for the container's choice of an interface and a next hop.
-func (p *path) containerRoute() {
-	f, r := p.f, p.f.routeInContainer()
-	v := f.wrongInterface(r)
-	if r.Dev == f.Ifname || r.Type == unix.RTN_LOCAL {
-		v = f.containerGateway(r)
+func (p *path) containerRoute() { p.add(whatRoute, p.f.Local.String(), p.f.containerRouteState()) }
+
+func (f *Facts) containerRouteState() verdict {
+	r := f.routeInContainer()
+	if r.Dev != f.Ifname && r.Type != unix.RTN_LOCAL {
+		return f.wrongInterface(r)
 	}
-	p.add(whatRoute, f.Local.String(), v)
+	return f.containerGateway(r)
 }
 
 // wrongInterface explains why the container does not send to Remote by its interface.
@@ -43,6 +37,7 @@ func (f *Facts) wrongInterface(r host.Route) verdict {
 	dst := f.Remote.Address
 	bySibling := slices.Contains(f.Endpoint.Siblings, r.Dev)
 	isMissing := r.Err != nil || bySibling
+	containsDst := func(subnet netip.Prefix) bool { return subnet.Contains(dst) }
 	hasSourceRule := slices.ContainsFunc(f.Container.Rules, func(rule nlx.PolicyRule) bool {
 		return rule.Lookup && rule.Src.IsSingleIP() && rule.Src.Addr() == f.Local.Address
 	})
@@ -51,7 +46,7 @@ func (f *Facts) wrongInterface(r host.Route) verdict {
 		return unknown("no route to %s: %s is down", dst, f.Ifname)
 	case isMissing && !f.Container.HasAddress(f.Ifname, f.Local.Address):
 		return unknown("no route to %s: %s lacks its address", dst, f.Ifname)
-	case f.Lease.IsValid() && f.Answering && !f.isOnContainerLink():
+	case f.Lease.IsValid() && f.Answering && !slices.ContainsFunc(f.Container.AddrsOf(f.Ifname), containsDst):
 		return fine("it answers the gateway %s, to which the host translates %s", f.Gateway, dst)
 	case (f.Wall.blocks() || f.Closed.blocks()) && !bySibling: // A later hop names the isolation.
 		return unknown("no route to %s by %s: it is outside the container's networks", dst, f.Ifname)
@@ -72,16 +67,6 @@ func (f *Facts) wrongInterface(r host.Route) verdict {
 		"%s routes %s out of %s instead of %s: %s", f.Local, dst, r.Dev, f.Ifname, r).traceOnly()
 }
 
-// isOnContainerLink reports whether Remote is in a subnet of the container's interface.
-func (f *Facts) isOnContainerLink() bool {
-	for _, subnet := range f.Container.AddrsOf(f.Ifname) {
-		if subnet.Contains(f.Remote.Address) {
-			return true
-		}
-	}
-	return false
-}
-
 // containerGateway evaluates the next hop of a route by the container's interface.
 func (f *Facts) containerGateway(r host.Route) verdict {
 	dst := f.Remote.Address
@@ -98,31 +83,21 @@ func (f *Facts) containerGateway(r host.Route) verdict {
 		f.Local, dst, f.Gateway, r)
 }
 
-// DefaultRouteFindings checks that a container has exactly one preferred default route. f.Remote is an address
-// outside the cluster.
-func DefaultRouteFindings(f *Facts) []api.CheckFinding {
-	var devs []string
+// defaultRoute checks that the container has exactly one preferred default route, and then evaluates that route.
+func (f *Facts) defaultRoute() verdict {
 	defaults := f.Container.Defaults()
-	for _, r := range defaults {
-		if r.Metric == defaults[0].Metric {
-			devs = append(devs, f.Container.LinkName(r.Index))
-		}
-	}
-	if len(devs) == 1 {
-		return RouteFindings(f)
-	}
-	v := broken(cause.DefaultRoute, f.inContainer("ip route delete default dev %s", f.Ifname),
-		"%s has %d default routes, through %s: replies may leave by the wrong interface",
-		f.Local, len(devs), strings.Join(devs, " and "))
-	if len(devs) == 0 {
+	if len(defaults) == 0 {
 		fix := f.repair()
 		if f.Secondary {
 			fix = f.inContainer("ip route add default via %s dev %s", f.Gateway, f.Ifname)
 		}
-		v = doubt(cause.DefaultRoute, fix,
+		return doubt(cause.DefaultRoute, fix,
 			"%s has no default route: it reaches no address outside of its networks", f.Local).asWarning()
 	}
-	p := &path{f: f}
-	p.add(whatRoute, f.Local.String(), v)
-	return p.findings
+	if len(defaults) > 1 && defaults[0].Metric == defaults[1].Metric {
+		return broken(cause.DefaultRoute, f.inContainer("ip route delete default dev %s", f.Ifname),
+			"%s has default routes through both %s and %s: replies may leave by the wrong interface",
+			f.Local, f.Container.LinkName(defaults[0].Index), f.Container.LinkName(defaults[1].Index))
+	}
+	return f.containerRouteState()
 }

@@ -197,7 +197,8 @@ func (n Namespace) lookup(src, dst netip.Addr) nlx.Lookup {
 		}
 		var best nlx.TableRoute
 		for _, r := range n.Tables {
-			if r.Table == rule.Table && r.Dst.Contains(dst) && r.Dst.Bits() > best.Dst.Bits() {
+			isBetter := cmp.Or(cmp.Compare(r.Dst.Bits(), best.Dst.Bits()), cmp.Compare(best.Metric, r.Metric)) > 0
+			if r.Table == rule.Table && r.Dst.Contains(dst) && isBetter {
 				best = r
 			}
 		}
