@@ -110,7 +110,7 @@ func TestNamesOfHosts(t *testing.T) {
 
 	t.Log("conflicts")
 	a.findings()
-	a.start(unique("other"), "hostname", "twin")
+	b.start(unique("other"), "hostname", "twin")
 	a.cli("dns", "set", "web", "192.0.2.7")
 	b.findings("name-shadowed web"+inDefault, "name-shared twin"+inDefault)
 

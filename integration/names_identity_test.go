@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -166,7 +167,7 @@ func checkPausedReplica(client *asker, n *node) {
 	client.becomes("cache", slices.Sorted(slices.Values(both))...)
 }
 
-// checkNamespaces gives production and staging each a database. Production's runs on another node than its app.
+// checkNamespaces gives production a database on another node than its app, and staging one only later.
 func checkNamespaces(here, there *node) {
 	t := here.t
 	root := rootFolder(t, map[string]string{"etc/resolv.conf": "", "etc/hosts": ""})
@@ -175,15 +176,74 @@ func checkNamespaces(here, there *node) {
 		n.runContainer(testx.Run{Namespace: namespace, ID: id, RootFS: root, Labels: networked("hostname", name), Args: []string{"/bin/sleep", "infinity"}})
 		return id, n.await(namespace+"/"+id, "attached").Address
 	}
-	appID, _ := start(here, "prod", "app")
-	dbID, prodDB := start(there, "prod", "db")
-	stagingID, stagingDB := start(here, "staging", "db")
-	app := here.asker("prod/" + appID)
-	app.becomes(stagingID, stagingDB)
-	app.becomes("db", prodDB)
-	here.asker("staging/"+stagingID).becomes("db", stagingDB)
-	if err := there.containerd.KillTask("prod", dbID); err != nil {
+	prodID, _ := start(here, "prod", "app")
+	stagingID, _ := start(here, "staging", "app")
+	_, prodDB := start(there, "prod", "sql")
+	prod, staging := here.asker("prod/"+prodID), here.asker("staging/"+stagingID)
+	prod.becomes("sql", prodDB)
+	if got, err := staging.ask("sql" + inDefault); err == nil || len(got) > 0 {
+		t.Errorf("staging resolves production's database to %v", got)
+	}
+	const reason = "exists only in another namespace: container sql in namespace prod"
+	here.mentions(reason, "trace", "staging/"+stagingID, "sql")
+	here.mentions(reason, "ping", "--from", "staging/"+stagingID, "sql")
+	here.mentions("it exists only in the namespace prod", "dns", "query", "--container", stagingID, "sql")
+	here.mentions("answered, in namespace prod", "dns", "ls")
+
+	_, stagingDB := start(there, "staging", "sql")
+	staging.becomes("sql", stagingDB)
+	prod.becomes("sql", prodDB)
+}
+
+// mentions waits until a command prints a text. The command may fail.
+func (n *node) mentions(text string, args ...string) (out string) {
+	n.t.Helper()
+	n.eventually(fmt.Sprintf("%q prints %q", args, text), func() error {
+		var err error
+		out, err = n.run(args...)
+		if out = fmt.Sprint(out, err); !strings.Contains(out, text) {
+			return fmt.Errorf("got\n%s", out)
+		}
+		return nil
+	})
+	return out
+}
+
+// checkNamesakes starts unrelated containers of one name on the client's node and on another.
+func checkNamesakes(client *asker, clientID string, there *node) {
+	t, here := client.n.t, client.n
+	ownID, otherID := unique("own"), unique("other")
+	own, other := here.start(ownID, "hostname", "store"), there.start(otherID, "hostname", "store")
+	client.becomes(otherID, other.Address)
+	if got, err := client.ask("store"); !slices.Equal(got, []string{own.Address}) {
+		t.Errorf("beside a namesake on another machine, store is %v (%v), want %s", got, err, own.Address)
+	}
+	if out, _ := here.run("check"); strings.Contains(out, "name store") {
+		t.Errorf("check reports a name that no client can confuse:\n%s", out)
+	}
+	if err := here.containerd.KillTask("default", ownID); err != nil {
 		t.Fatal(err)
 	}
-	app.becomes("db")
+	client.becomes("store")
+	here.mentions("it means container store on node "+here.name, "dns", "ls", "-o", "json")
+
+	first, second := there.start(unique("first"), "hostname", "queue"), there.start(unique("second"), "aliases", "queue")
+	const reason = "the name queue in network default has no address, because unrelated owners have it"
+	here.mentions(reason, "dns", "ls", "-o", "json")
+	here.mentions(reason, "trace", clientID, "queue")
+	if got, err := client.ask("queue"); err != nil || len(got) > 0 {
+		t.Errorf("queue is %v (%v), although %s and %s have that name", got, err, first.Address, second.Address)
+	}
+	fix := regexp.MustCompile("stellar (dns set queue [^`]+)`").FindStringSubmatch(here.mentions(reason, "check"))
+	if fix == nil {
+		t.Fatal("check prints no record for queue")
+	}
+	here.cli(strings.Fields(fix[1])...)
+	here.eventually("the record answers", func() error {
+		got, err := client.ask("queue" + inDefault)
+		if err == nil && len(got) != 1 {
+			err = fmt.Errorf("queue is %v", got)
+		}
+		return err
+	})
 }

@@ -237,6 +237,7 @@ func TestServices(t *testing.T) {
 	checkHostnames(asks, b)
 	checkJobsAreKnown(asks, b)
 	checkPausedReplica(asks, b)
+	checkNamesakes(asks, idA, b)
 	checkNamespaces(a, b)
 	checkSRVTargetFollowsMember(asks, b)
 	checkRecordPins(asks, a, b)

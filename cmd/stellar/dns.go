@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -47,10 +49,14 @@ var nameList = listing[zone.Entry]{
 		{head: "VALUE", cell: func(e zone.Entry) string { return e.Value }},
 		{head: "NODE", cell: func(e zone.Entry) string { return e.Node }},
 		{head: "STATE", cell: func(e zone.Entry) string {
+			state := e.State
 			if e.Shared {
-				return e.State + ", shared"
+				state += ", shared"
 			}
-			return e.State
+			if e.Namespace != "" {
+				state += ", in namespace " + e.Namespace
+			}
+			return state
 		}},
 		{head: "SOURCE", wide: true, cell: func(e zone.Entry) string { return e.Source }},
 		{head: "CONTAINER", wide: true, cell: func(e zone.Entry) string { return e.Container }},
@@ -61,13 +67,14 @@ func (a *app) dnsLsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: aliases("ls"), Short: "List DNS names", Args: cobra.NoArgs,
 		Long: "STATE is \"answered\", or the reason why the address is left out of answers: \"not ready\",\n" +
-			"\"draining\", \"machine does not answer\" or \"hidden by local container\". The last means that a\n" +
-			"container of this machine, which may be stopped, has the name in a connected network.\n" +
-			"A shared name belongs to several containers and resolves to all of them.\n\n" +
+			"\"draining\", \"machine does not answer\", \"hidden by local container\" or \"ambiguous name\".\n" +
+			"A name is hidden if a container of this machine has it, even a stopped one. It is ambiguous\n" +
+			"if unrelated containers have it at the same distance. A shared name resolves to several\n" +
+			"containers. A name in a containerd namespace exists only for that namespace and for hosts.\n\n" +
 			"A record under your own domain has no address while its \"target is not running\", and\n" +
 			"leaves the name public while its \"last label names a network\".",
 	}
-	return a.attach(cmd, callTimeout, func(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+	return a.attach(cmd, callTimeout, func(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
 		a.askReplicaState(ctx)
 		cl, err := a.names()
 		if err != nil {
@@ -78,8 +85,30 @@ func (a *app) dnsLsCommand() *cobra.Command {
 		if err != nil {
 			return noDNS(err)
 		}
-		return nameList.print(a, stdout, items)
+		err = nameList.print(a, stdout, items)
+		if a.output != formatJSON && a.output != formatName {
+			a.noteNamesWithoutAddress(stderr, items)
+		}
+		return err
 	})
+}
+
+// noteNamesWithoutAddress says why some clients get no address for a listed name.
+func (a *app) noteNamesWithoutAddress(stderr io.Writer, entries []zone.Entry) {
+	var notes []string
+	for _, e := range entries {
+		if note := e.Problem + "; " + e.Fix; e.Problem != "" && !slices.Contains(notes, note) {
+			notes = append(notes, note)
+		}
+	}
+	isForeign := func(e zone.Entry) bool { return e.Namespace != "" }
+	if slices.ContainsFunc(entries, isForeign) {
+		notes = append(notes, "a container resolves only the names of its own namespace; "+
+			"`stellar dns set NAME NAME.NETWORK` on a control node gives a name to all namespaces")
+	}
+	for _, note := range notes {
+		fmt.Fprintln(stderr, "note: "+printableFix(a.renderHint(note)))
+	}
 }
 
 // dnsAnswer is one record of an answer.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,6 +62,11 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 	if err != nil {
 		return err
 	}
+	if len(reply.Answer) == 0 && question.Question[0].Qtype == dns.TypeA {
+		if err := c.explainWithheld(ctx, cl, args[0]); err != nil {
+			return err
+		}
+	}
 	if reply.Rcode == dns.RcodeNameError {
 		if err := c.explainMissing(ctx, cl, args[0]); err != nil {
 			return err
@@ -86,6 +92,8 @@ func (c *dnsQuery) search(ctx context.Context, cl *control.Client, question *dns
 	switch {
 	case dns.IsSubDomain(zone.Domain, typed) || dns.IsSubDomain("arpa.", typed):
 		domains = []string{""}
+	case strings.Count(typed, ".") == 1 && (zone.Host{Owner: c.asker.Container}).IsDocker():
+		domains = zone.Search(c.network)[1:] // Docker's resolver appends no network.
 	case strings.Count(typed, ".") == 1:
 		// A single-label name such as "web" exists only in the cluster, so it is not sent to the upstream servers.
 		domains = zone.Search(c.network)
@@ -135,6 +143,30 @@ func (c *dnsQuery) findAsker(ctx context.Context, cl *control.Client) error {
 		all = append(all, a.Container+" ("+a.Addr.String()+")")
 	}
 	return api.Errorf(api.CodeInvalid, "%q is ambiguous, it matches these containers: %s", c.container, strings.Join(all, ", ")).WithHint("give the container's IP address instead")
+}
+
+// explainWithheld returns an error if a running container has the name, but the name is ambiguous, is kept by a stopped
+// container, or is in another namespace than the client. Otherwise it returns nil.
+func (c *dnsQuery) explainWithheld(ctx context.Context, cl *control.Client, typed string) (err error) {
+	name := strings.TrimSuffix(strings.TrimSuffix(dns.CanonicalName(typed), "."+zone.Domain), ".")
+	entries, _ := cl.Entries(ctx) // Without the entries, the caller reports only the empty answer.
+	for _, e := range entries {
+		listed := strings.TrimSuffix(e.Name+".", "."+zone.Domain)
+		if e.Container == "" || listed != name && listed != name+"."+c.network {
+			continue
+		}
+		namespace := cmp.Or(e.Namespace, ipam.DefaultNamespace)
+		switch isForeign := c.container != "" && namespace != c.asker.Namespace; {
+		case isForeign:
+			err = api.Errorf(api.CodeNotFound, "no name %q for container %s: it exists only in the namespace %s", typed, c.container, namespace).
+				WithHint(fmt.Sprintf("on a control node, give it to all namespaces: `stellar dns set %s %s`", strings.TrimSuffix(listed, "."+zone.LastLabel(listed)), listed))
+		case e.Problem != "":
+			return api.Errorf(api.CodeNotFound, "%s", e.Problem).WithHint(e.Fix)
+		default:
+			return nil
+		}
+	}
+	return err
 }
 
 // explainMissing returns a specific error for a name that did not resolve, if the name exists in another network or

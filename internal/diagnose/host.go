@@ -178,7 +178,7 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	f.RecordWarnings = records.Warnings
 	f.Unsent, f.FormerNodes = probes.unsent, b.formerNodes(ctx, p)
 	r := report(f)
-	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), b.namesakeNotes(p), records.Notes)
+	r.Advice = slices.Concat(r.Advice, p.Advice(ctx, status), openDockerNetworks(p), check.NameNotes(f.NameConflicts), records.Notes)
 	return r, err
 }
 

@@ -1,11 +1,11 @@
 package diagnose
 
 import (
+	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -17,67 +17,76 @@ func (b *Backend) nameInventory(p *parts) (inventory zone.Inventory) {
 	if b.cfg.DNS.Enabled {
 		local := p.LocalNames()
 		p.View(func(s *ipam.State) { inventory = zone.InventoryOf(s, b.id.ID, local) })
+		inventory.Peers = p.Monitored()
 	}
 	return inventory
 }
 
 // nameConflicts returns the DNS name conflicts in the whole cluster.
-func (b *Backend) nameConflicts() (out []check.NameConflict) {
+func (b *Backend) nameConflicts() []zone.Conflict {
 	p, err := b.parts()
 	if err != nil {
 		return nil
 	}
-	for _, c := range b.nameInventory(p).Conflicts() {
-		out = append(out, check.NameConflict(c))
+	return b.nameInventory(p).Conflicts()
+}
+
+// meaningOf returns what a typed name means to the container with the given address, or to this node's host for the zero
+// address. Only a container's own node knows the stopped Docker containers beside it.
+func (b *Backend) meaningOf(p *parts, typed string, source netip.Addr) zone.Meaning {
+	return b.nameInventory(p).Resolve(typed, source)
+}
+
+// nameError returns why a name has no address, or nil if it has one or is unknown.
+func nameError(m zone.Meaning) error {
+	switch m.Reason {
+	case zone.ReasonAmbiguous:
+		return api.Errorf(api.CodeConflict, "%s", m.Problem).WithHint(m.Fix)
+	case zone.ReasonOtherNamespace, zone.ReasonStopped:
+		return api.Errorf(api.CodeNotFound, "%s", m.Problem).WithHint(m.Fix)
+	default:
+		return nil
 	}
-	return out
 }
 
-// namesakeNotes returns the notes about names that several machines use in this node's connected networks.
-func (b *Backend) namesakeNotes(p *parts) []string {
-	return check.NamesakeNotes(b.id.Name, b.nameInventory(p).Ambiguities())
-}
-
-// forTarget returns the directory in which to look up the target of d.asker; see withoutNamesakes. Only the asker's own
-// node knows which names are reserved there.
+// forTarget returns the directory in which to look up the target of d.asker; see withoutNamesakes.
 func (b *Backend) forTarget(d directory, p *parts, typed string) (directory, error) {
-	if local := p.LocalNames(); local == nil || len(local.Containers) == 0 || d.asker.node != b.id.ID {
+	isContainer := d.asker.ref != api.EndpointRef{}
+	isNode := slices.ContainsFunc(d.nodes, func(n place) bool { return n.name == typed })
+	switch {
+	case isNode:
 		return d, nil
+	case isContainer && d.asker.address.IsValid():
+		return d.withoutNamesakes(typed, b.meaningOf(p, typed, d.asker.address))
+	case !isContainer && d.asker.node == b.id.ID && !d.asker.client:
+		return d.withoutNamesakes(typed, b.meaningOf(p, typed, netip.Addr{}))
 	}
-	reserved, ok := b.nameInventory(p).Reserved(typed, d.asker.address)
-	if !ok {
-		return d, nil
-	}
-	return d.withoutNamesakes(typed, reserved)
+	return d, nil
 }
 
-// withoutNamesakes returns a directory without the containers that DNS hides from d.asker, because a container of the
-// asker's machine has reserved the typed name. It fails if nothing of that name is left.
-func (d directory) withoutNamesakes(typed string, reserved zone.Reserved) (directory, error) {
-	d.endpoints = filter(d.endpoints, func(e place) bool {
-		return reserved.Admits(zone.Host{Node: e.node, Network: e.network, Project: e.project, Services: []string{e.serviceName}})
-	})
+// withoutNamesakes returns a directory without the containers that have the typed name, but that the name does not mean.
+// It fails if nothing of that name is left.
+func (d directory) withoutNamesakes(typed string, m zone.Meaning) (directory, error) {
+	if !m.IsKnown() {
+		return d, nil
+	}
+	d.endpoints = filter(d.endpoints, func(e place) bool { return e.fit(typed) == server.NoFit || m.Includes(e.node, e.ref.Container) })
 	all := d.services
 	d.services = func() []api.ServiceInstance {
 		return filter(all(), func(s api.ServiceInstance) bool {
-			h := zone.Host{Project: s.Project, Services: []string{s.Service}}
-			if i := slices.IndexFunc(d.nodes, func(n place) bool { return n.name == s.Node }); i >= 0 {
-				h.Node = d.nodes[i].node
+			isOwner := func(c zone.Claim) bool {
+				return c.Owner.Project == s.Project && (s.Container == "" || c.Container == "")
 			}
-			return !namesService(typed, s) || reserved.Admits(h)
+			isMeant := func(n place) bool { return n.name == s.Node && m.Includes(n.node, s.Container) }
+			isRecorded := m.Reason == zone.ReasonStopped && slices.ContainsFunc(m.Claims, isOwner)
+			return !namesService(typed, s) || isRecorded || slices.ContainsFunc(d.nodes, isMeant)
 		})
 	}
 	hasEndpoint := slices.ContainsFunc(d.endpoints, func(e place) bool { return e.fit(typed) != server.NoFit })
-	isNode := slices.ContainsFunc(d.nodes, func(n place) bool { return n.name == typed })
-	if hasEndpoint || isNode || slices.ContainsFunc(d.services(), func(s api.ServiceInstance) bool { return namesService(typed, s) }) {
+	if hasEndpoint || slices.ContainsFunc(d.services(), func(s api.ServiceInstance) bool { return namesService(typed, s) }) {
 		return d, nil
 	}
-	owner, state := reserved.Owners[0], "has no address in the cluster"
-	if owner.Stopped {
-		state = "is stopped"
-	}
-	return d, api.Errorf(api.CodeConflict, "for this source, %q means the container %s on node %s, which %s", typed, owner.Name, d.nodeName(d.asker.node), state).
-		WithHint("to reach a container of that name on another machine, use its IP address from `stellar dns ls` as the destination")
+	return d, nameError(m)
 }
 
 // mayBeConnected reports whether the place is a Docker container with an interface that Stellar has added, as in a

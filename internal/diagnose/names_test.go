@@ -25,8 +25,8 @@ func TestTargetWithNamesake(t *testing.T) {
 		t.Errorf("panel is at %s (%v), want %s", got.address, err, own.address)
 	}
 	d.endpoints = []place{proxy, other}
-	reserved := zone.Reserved{Owners: []*zone.LocalContainer{{Name: "panel", Stopped: true}}, Admits: func(h zone.Host) bool { return h.Node == "here" }}
-	if _, err := d.withoutNamesakes("panel", reserved); err == nil || !strings.Contains(err.Error(), "panel on node here, which is stopped") {
+	m := zone.Meaning{Reason: zone.ReasonStopped, Problem: "panel does not run", Claims: []zone.Claim{{Node: "here", Container: own.ref.Container}}}
+	if _, err := d.withoutNamesakes("panel", m); err == nil || !strings.Contains(err.Error(), m.Problem) {
 		t.Errorf("while the local panel is stopped, the lookup returns %v", err)
 	}
 }

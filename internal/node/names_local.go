@@ -29,80 +29,85 @@ func (n *Node) localNames() *zone.Local {
 		}
 		return false
 	})
-	local := &zone.Local{Node: n.id.ID, Connected: slices.Compact(slices.Sorted(maps.Values(connections)))}
-	endpoints := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool {
-		return e.NamesKnown && e.ConnectedNetwork == "" && (e.Names.Project != "" || slices.Contains(local.Connected, e.Network))
+	bridges := p.Net.DockerBridges()
+	networkOf := func(dockerNetwork string) (network string, isConnected bool) {
+		connected := connections[dockerNetwork]
+		return cmp.Or(connected, bridges[dockerstate.BridgeName(dockerNetwork)]), connected != ""
+	}
+	usesDocker := len(connections) > 0
+	members := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool {
+		usesDocker = usesDocker || isDockerEndpoint(e)
+		return e.NamesKnown && e.Names.Project != "" && !isDockerEndpoint(e)
 	})
-	if len(connections) > 0 || slices.ContainsFunc(endpoints, isDockerEndpoint) {
-		containers, ok := p.Directory.DockerNames()
-		if !ok {
-			return nil
-		}
-		for _, names := range containers {
-			c := localDockerContainer(names, connections)
-			matters := c.Project != "" || len(connections) > 0
-			if matters && len(c.Networks) > 0 {
-				local.Containers = append(local.Containers, c)
-			}
+	containers, ok := p.Directory.DockerNames()
+	if !ok && usesDocker {
+		return nil
+	}
+	local := &zone.Local{Node: n.id.ID}
+	for _, names := range containers {
+		if c := localDockerContainer(names, networkOf); len(c.Networks) > 0 {
+			local.Containers = append(local.Containers, c)
 		}
 	}
 	servicesOf := func(project string) []string { return p.Networks.Projects().Project(project).Services }
-	local.Containers = append(local.Containers, localEndpoints(endpoints, local.Connected, servicesOf)...)
+	local.Containers = append(local.Containers, projectMembers(members, servicesOf)...)
 	return local
 }
 
-// localEndpoints returns the names that Docker's files do not list. They belong to other engines' containers, and to
-// labelled containers in the connected networks. servicesOf returns the services in this node's record of a project.
-func localEndpoints(endpoints []agent.Endpoint, connected []string, servicesOf func(project string) []string) (list []zone.LocalContainer) {
-	var seen []string // the projects of other engines than Docker
+// projectMembers returns the names that the endpoints have within their compose projects. It adds a stand-in for each
+// service in this node's record of such a project, because with nerdctl a client may run before the container of its
+// service exists.
+func projectMembers(endpoints []agent.Endpoint, servicesOf func(project string) []string) (list []zone.LocalContainer) {
+	type projectKey struct{ namespace, name string }
+	seen := map[projectKey]bool{}
 	for _, e := range endpoints {
-		isConnected := slices.Contains(connected, e.Network)
-		if isConnected || !isDockerEndpoint(e) {
-			list = append(list, localEndpoint(&e, isConnected))
+		c := zone.LocalContainer{
+			ID: e.Key.ID, Name: cmp.Or(e.Name, e.Key.ID), Namespace: zone.NamespaceOf(e.Key.String()),
+			Project: e.Names.Project, Service: e.Service,
 		}
-		if name := e.Names.Project; !isDockerEndpoint(e) && !slices.Contains(seen, name) {
-			seen = append(seen, name)
-			list = append(list, recordedServices(name, servicesOf(name))...)
+		names := []string{cmp.Or(e.Names.Primary, e.Hostname), e.Service}
+		names = slices.Concat(names, ipam.SplitNames(e.Names.Secondary), ipam.SplitNames(e.Names.Aliases))
+		c.Networks = []zone.LocalNames{{Names: dnsNames(names)}}
+		list = append(list, c)
+		if seen[projectKey{c.Namespace, c.Project}] {
+			continue
+		}
+		seen[projectKey{c.Namespace, c.Project}] = true
+		for _, service := range servicesOf(c.Project) {
+			c.ID, c.Name, c.Service, c.Networks = "", service, service, []zone.LocalNames{{Names: dnsNames([]string{service})}}
+			list = append(list, c)
 		}
 	}
 	return list
 }
 
-func isDockerEndpoint(e agent.Endpoint) bool {
+func isDockerEndpoint(e *agent.Endpoint) bool {
 	return dockerstate.PlainNamespace(e.Key.Namespace) == dockerstate.Namespace
 }
 
-// recordedServices returns a stand-in for each service in this node's record of a project. Docker creates all containers
-// before it starts one, but with nerdctl a client may run before the container of its service exists.
-func recordedServices(project string, services []string) (list []zone.LocalContainer) {
-	for _, service := range services {
-		names := []zone.LocalNames{{Names: dnsNames([]string{service})}}
-		list = append(list, zone.LocalContainer{Name: service, Project: project, Service: service, Stopped: true, Networks: names})
-	}
-	return list
-}
-
-// localDockerContainer returns the names of a Docker container in its Docker networks, in the connected networks that
-// it requests by label, and in its compose project. connections maps Docker networks to Stellar networks.
-func localDockerContainer(d dockerstate.Names, connections map[string]string) zone.LocalContainer {
+// localDockerContainer returns the names of a Docker container in its Docker networks, in the networks that it requests
+// by label, and in its compose project. networkOf returns the Stellar network of a Docker network, or "".
+func localDockerContainer(d dockerstate.Names, networkOf func(string) (network string, isConnected bool)) zone.LocalContainer {
 	c := zone.LocalContainer{ID: d.ID, Name: d.Name, Project: d.Project, Service: d.Service, ServiceLabel: d.Labels[labels.Service], Stopped: !d.Running}
 	inLabel := func(key string) []string { return ipam.SplitNames(strings.ReplaceAll(d.Labels[key], " ", "")) }
+	c.Aliases = dnsNames(inLabel(labels.Aliases))
 	byLabel := slices.Concat(inLabel(labels.Hostname), inLabel(labels.Service), inLabel(labels.Aliases))
 	for _, dockerNetwork := range slices.Sorted(maps.Keys(d.Aliases)) {
 		names := slices.Concat(d.Own, d.Aliases[dockerNetwork])
-		in := zone.LocalNames{DockerNetwork: dockerNetwork, Network: connections[dockerNetwork]}
-		if in.Network != "" {
+		network, isConnected := networkOf(dockerNetwork)
+		in := zone.LocalNames{DockerNetwork: dockerNetwork, Network: network}
+		if network != "" {
 			names = append(names, byLabel...)
+		}
+		if isConnected {
 			in.DockerNames = dnsNames(d.Resolved(dockerNetwork))
 		}
 		in.Names = dnsNames(names)
 		c.Networks = append(c.Networks, in)
 	}
 	for _, network := range directory.NetworksInLabel(d.Labels[labels.Network]) {
-		if slices.Contains(slices.Collect(maps.Values(connections)), network) {
-			names := slices.Concat(d.Own, byLabel, []string{cmp.Or(c.ServiceLabel, c.Service)})
-			c.Networks = append(c.Networks, zone.LocalNames{Network: network, Names: dnsNames(names)})
-		}
+		names := slices.Concat(d.Own, byLabel, inLabel(labels.Aliases+"."+network), []string{cmp.Or(c.ServiceLabel, c.Service)})
+		c.Networks = append(c.Networks, zone.LocalNames{Network: network, Names: dnsNames(names)})
 	}
 	if c.Project != "" {
 		names := slices.Concat(d.Own, byLabel, []string{c.Service}, slices.Concat(slices.Collect(maps.Values(d.Aliases))...))
@@ -113,25 +118,6 @@ func localDockerContainer(d dockerstate.Names, connections map[string]string) zo
 			c.Links = map[string]string{}
 		}
 		c.Links[strings.ToLower(alias)] = strings.ToLower(target)
-	}
-	return c
-}
-
-// localEndpoint returns the names that one endpoint gives a container: in its network if that is a connected one, and in
-// the container's compose project.
-func localEndpoint(e *agent.Endpoint, isConnected bool) zone.LocalContainer {
-	running := e.State == agent.StateAttached || e.State == agent.StateProvisional
-	c := zone.LocalContainer{ID: e.Key.ID, Name: cmp.Or(e.Name, e.Key.ID), Project: e.Names.Project, Service: e.Service, Stopped: !running}
-	if e.ServiceByLabel {
-		c.ServiceLabel = e.Service
-	}
-	names := []string{cmp.Or(e.Names.Primary, e.Hostname), zone.NameOf("", e.Key.ID), e.Service}
-	names = slices.Concat(names, ipam.SplitNames(e.Names.Secondary), ipam.SplitNames(e.Names.Aliases))
-	if isConnected {
-		c.Networks = append(c.Networks, zone.LocalNames{Network: e.Network, Names: dnsNames(names)})
-	}
-	if c.Project != "" {
-		c.Networks = append(c.Networks, zone.LocalNames{Names: dnsNames(names)})
 	}
 	return c
 }

@@ -16,7 +16,7 @@ func TestNamesThatDockerResolves(t *testing.T) {
 	c := localDockerContainer(dockerstate.Names{
 		ID: "0123456789abcdef", Name: "shop-db-1", Own: []string{"shop-db-1", "Postgres", "Postgres.lan"},
 		Aliases: map[string][]string{"shop": {"db"}}, Labels: map[string]string{labels.Aliases: "store"},
-	}, map[string]string{"shop": "shop"})
+	}, func(name string) (string, bool) { return name, true })
 	want := []string{"0123456789ab", "db", "postgres", "shop-db-1"}
 	if got := c.Networks[0].DockerNames; !slices.Equal(got, want) {
 		t.Errorf("Docker resolves %q, want %q", got, want)
@@ -29,7 +29,7 @@ func TestNamesOfNerdctlProject(t *testing.T) {
 	app := agent.Endpoint{Network: "mesh", Hostname: "shop-app-1", Service: "app", Names: ipam.LeaseNames{Project: "shop"}}
 	app.Key.Namespace = "default"
 	var got []string
-	for _, c := range localEndpoints([]agent.Endpoint{app}, nil, func(string) []string { return []string{"db"} }) {
+	for _, c := range projectMembers([]agent.Endpoint{app}, func(string) []string { return []string{"db"} }) {
 		if c.Project != "shop" || len(c.Networks) != 1 || c.Networks[0].Network != "" {
 			t.Fatalf("got %+v, want only names within the project shop", c)
 		}

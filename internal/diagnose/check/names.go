@@ -2,41 +2,44 @@ package check
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 const (
-	maxNameConflicts   = 20 // the maximum number of findings about names
-	maxNamedPerFinding = 4  // the maximum number of containers that one finding lists
+	maxNameConflicts = 20 // the maximum number of findings about names
+	maxNameNotes     = 10 // the maximum number of notes about names
 )
 
-// NameConflict is a DNS name that unrelated containers share. If Record is set, the conflict is instead between a
-// container's name and that record of `stellar dns set`.
-type NameConflict struct {
-	Name       string
-	Record     string
-	Containers []string
-}
+// NameConflict is a name that gives a container no address, or that shadows a record.
+type NameConflict = zone.Conflict
 
 func (j *judgement) nameConflicts() {
-	for i, c := range j.f.NameConflicts[:min(len(j.f.NameConflicts), maxNameConflicts)] {
-		who := strings.Join(c.Containers[:min(len(c.Containers), maxNamedPerFinding)], ", ")
-		if more := len(c.Containers) - maxNamedPerFinding; more > 0 {
-			who += fmt.Sprintf(" and %d more", more)
+	all := slices.DeleteFunc(slices.Clone(j.f.NameConflicts), func(c NameConflict) bool { return c.IsExpected })
+	for i, c := range all[:min(len(all), maxNameConflicts)] {
+		if more := len(all) - maxNameConflicts; more > 0 && i == maxNameConflicts-1 {
+			c.Problem += fmt.Sprintf(" (%d more conflicts are not shown)", more)
 		}
-		if more := len(j.f.NameConflicts) - maxNameConflicts; more > 0 && i == maxNameConflicts-1 {
-			who += fmt.Sprintf(" (%d more conflicts are not shown)", more)
-		}
+		code := cause.NameShared
 		if c.Record != "" {
-			j.warn(cause.NameShadowed, c.Name, fmt.Sprintf("the record %s of stellar dns set is shadowed by %s, a name of %s", c.Record, c.Name, who),
-				"stellar dns rm "+c.Record)
-			continue
+			code = cause.NameShadowed
 		}
-		j.warn(cause.NameShared, c.Name, fmt.Sprintf("unrelated containers share the name %s, so a client reaches any of them: %s", c.Name, who),
-			"rename all but one of the containers")
+		j.warn(code, c.Name, c.Problem, c.Fix)
 	}
+}
+
+// NameNotes describes the conflicts that are no findings, because they usually do no harm.
+func NameNotes(conflicts []NameConflict) (notes []string) {
+	all := slices.DeleteFunc(slices.Clone(conflicts), func(c NameConflict) bool { return !c.IsExpected })
+	for _, c := range all[:min(len(all), maxNameNotes)] {
+		notes = append(notes, c.Problem+"; if a client needs that name: "+c.Fix)
+	}
+	if more := len(all) - maxNameNotes; more > 0 {
+		notes = append(notes, fmt.Sprintf("%d more names have no address for some containers; `stellar dns ls` lists all names", more))
+	}
+	return notes
 }
 
 // ambiguousRecords warns of the records whose targets have namesakes, up to a limit.

@@ -8,24 +8,23 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// TestJudgeNameConflicts: the table shows only the message, so that has the name.
+// TestJudgeNameConflicts checks the limit of the findings, and that an expected conflict is only a note.
 func TestJudgeNameConflicts(t *testing.T) {
 	t.Parallel()
 	f := healthy()
-	f.NameConflicts = []NameConflict{{Name: "printer.default", Record: "printer", Containers: []string{"p on a"}}}
+	f.NameConflicts = []NameConflict{{Name: "printer.default", Record: "printer", Problem: "printer.default hides it"}, {Problem: "note", IsExpected: true}}
 	for i := range maxNameConflicts + 2 {
-		f.NameConflicts = append(f.NameConflicts, NameConflict{Name: fmt.Sprintf("db%02d.default", i), Containers: strings.Fields("a b c d e f")})
+		name := fmt.Sprintf("db%02d.default", i)
+		f.NameConflicts = append(f.NameConflicts, NameConflict{Name: name, Problem: name + " is ambiguous"})
 	}
 	found := Judge(f)
 	if len(found) != maxNameConflicts || found[0].Code != cause.NameShadowed || found[1].Code != cause.NameShared {
 		t.Fatalf("findings: %v", found)
 	}
-	for _, x := range found {
-		if !strings.Contains(x.Message, x.Subject) {
-			t.Errorf("%q lacks %s", x.Message, x.Subject)
-		}
+	if notes := NameNotes(f.NameConflicts); len(notes) != 1 || !strings.HasPrefix(notes[0], "note") {
+		t.Errorf("the notes are %q", notes)
 	}
-	if last := found[len(found)-1].Message; !strings.HasSuffix(last, "a, b, c, d and 2 more (3 more conflicts are not shown)") {
+	if last := found[len(found)-1].Message; !strings.HasSuffix(last, "is ambiguous (3 more conflicts are not shown)") {
 		t.Errorf("the last message is %q", last)
 	}
 }

@@ -26,9 +26,7 @@
 //   - The TTL is 0, so that no client caches an address after its container is gone.
 //   - A running container keeps its names, even if the agent stops. Docker's health status and the server's peer monitor
 //     only affect which replicas are returned; see zone.Rank.
-//   - A service in the client's compose project hides services of the same name in other projects.
-//   - In a connected network, the name of a local container leads only to that container and its replicas, even while
-//     the container is stopped; see zone/reservation.go.
+//   - A name means its nearest owner, and never passes to a namesake while that owner is stopped; see zone/meaning.go.
 //   - Other names are forwarded to the host's resolvers in order. A resolver is queried only if the earlier resolvers have
 //     failed, are slow, or are known not to answer.
 //   - Queries are not forwarded for a container whose networks are unknown or all internal.

@@ -96,9 +96,6 @@ func (w *World) candidates(l Lookup) (out []Endpoint) {
 // Resolve returns the DNS answer that names.md specifies for a query.
 func (w *World) Resolve(l Lookup) Answer {
 	a := w.resolveIPv4(l)
-	if w.hasLostOwnName(l) {
-		a.Must, a.May, a.LastKnown, a.NotEmpty = nil, slices.Concat(a.Must, a.May), false, false
-	}
 	if l.AAAA {
 		ipv4Only := func(e Endpoint) bool { return !w.IPv6 || !w.Containers[e.Container].AAAA }
 		a.Must, a.May, a.Dead = slices.DeleteFunc(a.Must, ipv4Only), slices.DeleteFunc(a.May, ipv4Only), slices.DeleteFunc(a.Dead, ipv4Only)
@@ -106,24 +103,12 @@ func (w *World) Resolve(l Lookup) Answer {
 	return a
 }
 
-// hasLostOwnName reports whether all containers with the queried name in the client's project are on nodes that have
-// left the cluster. The name then has no address until the whole project has stopped once (internals/dns.md, "Projects
-// that share a network"), which the model does not track.
-func (w *World) hasLostOwnName(l Lookup) bool {
-	if l.From.Kind != FromContainer || w.Containers[l.From.Index].Client != Compose {
-		return false
-	}
-	own := slices.DeleteFunc(w.candidates(l), func(e Endpoint) bool { return w.Containers[e.Container].Client != Compose })
-	isOnMember := func(e Endpoint) bool { return w.Nodes[w.Containers[e.Container].Node].Member }
-	return len(own) > 0 && !slices.ContainsFunc(own, isOnMember)
-}
-
 func (w *World) resolveIPv4(l Lookup) Answer {
 	asker := w.NodeOf(l.From)
 	switch {
 	case w.Old || l.From.Kind == FromLaptop && !w.laptopOnline():
 		return Answer{}
-	case w.Namesake() >= 0 && strings.HasPrefix(l.Name+".", w.Containers[w.Namesake()].Name+"."): // It may lead to either.
+	case w.Namesake() >= 0 && strings.HasPrefix(l.Name+".", w.Containers[w.Namesake()].Name+"."): // The nearer one answers, or neither.
 		return Answer{}
 	case l.Name == OutsideName && w.internal(l.From):
 		return Answer{Specified: true}

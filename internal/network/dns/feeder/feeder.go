@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -87,7 +86,6 @@ type Feeder struct {
 type changes struct {
 	all     bool                // the whole zone
 	rest    bool                // machines, networks, IPv6 and placed services
-	stopped bool                // Update.Stopped
 	local   bool                // Update.Local
 	plain   map[netip.Addr]bool // Update.Plain
 	subnets map[ipam.SubnetKey]struct{}
@@ -119,7 +117,7 @@ func (c *changes) record(key string) {
 }
 
 func (c *changes) none() bool {
-	return !c.all && !c.rest && !c.stopped && !c.local && len(c.subnets)+len(c.addrs)+len(c.plain)+len(c.records) == 0
+	return !c.all && !c.rest && !c.local && len(c.subnets)+len(c.addrs)+len(c.plain)+len(c.records) == 0
 }
 
 // NewFeeder returns a Feeder. Call Run to start it.
@@ -264,19 +262,7 @@ func (f *Feeder) feed(ctx context.Context) error {
 
 // topologyOf returns the networks and the machines.
 func topologyOf(s *ipam.State, self ipam.NodeID) (networks []zone.Network, all []zone.Machine) {
-	networks, all = []zone.Network{}, []zone.Machine{} // In an Update, nil would mean "unchanged".
-	if c, ok := s.Cluster(); ok {
-		sees := map[string][]string{}
-		for g := range s.Grants() { // sorted by From and To
-			sees[g.From] = append(sees[g.From], g.To)
-		}
-		for _, n := range c.Networks {
-			granted := slices.Compact(sees[n.Name])
-			for _, p := range n.Prefixes() {
-				networks = append(networks, zone.Network{Name: n.Name, Prefix: p, Sees: granted})
-			}
-		}
-	}
+	networks, all = zone.NetworksOf(s), []zone.Machine{} // In an Update, nil would mean "unchanged".
 	for n := range s.Nodes() {
 		if m, ok := zone.MachineOf(n); ok {
 			all = append(all, withPaths(s, self, m))

@@ -260,6 +260,7 @@ func (c *churn) rebuild() *zone.Zone {
 
 func (c *churn) compare(step int) {
 	want, got := c.rebuild(), c.server.Zone()
+	want.InheritDeparted(got)
 	if err := got.Check(); err != nil {
 		c.t.Fatalf("step %d: %v", step, err)
 	}
@@ -274,7 +275,6 @@ func (c *churn) compare(step int) {
 	if a, b := content(want), content(got); !reflect.DeepEqual(a, b) {
 		c.t.Fatalf("step %d: the zone (-want +got):\n%s", step, cmp.Diff(a, b, zoneOptions))
 	}
-	want.InheritServices(got)
 	for range 10 {
 		at := pick(c, "172.16.0.2", "172.16.0.3", "172.16.4.2", "172.31.0.2", "172.30.0.3")
 		ptr, _ := dns.ReverseAddr(pick(c, at, "fd12::ac10:402")) // both are valid

@@ -27,7 +27,7 @@ func TestLocalNamesReachTheServer(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"panel", "renamed"} {
-		local = &zone.Local{Node: nodeA, Connected: []string{"default"}, Containers: []zone.LocalContainer{
+		local = &zone.Local{Node: nodeA, Containers: []zone.LocalContainer{
 			{ID: "1", Name: name, Stopped: true, Networks: []zone.LocalNames{{DockerNetwork: "apps", Network: "default", Names: []string{name}}}},
 		}}
 		check("with the container " + name)

@@ -13,14 +13,14 @@ import (
 
 // observation is a snapshot of this node's endpoints. It is immutable once published.
 type observation struct {
-	subnets  []netip.Prefix
-	offers   []*offer
-	attached map[netip.Addr]*offer
-	stopped  zone.StoppedServices
-	local    *zone.Local          // nil while unknown; the pointer changes only if the content does
-	pending  map[netip.Addr]bool  // maps each unattached lease to the result of isPlain
-	targets  map[target]probeSpec // the readiness ports
-	ready    map[target]bool      // the probes' results
+	subnets    []netip.Prefix
+	offers     []*offer
+	attached   map[netip.Addr]*offer
+	unattached map[netip.Addr]*offer
+	local      *zone.Local          // nil while unknown; the pointer changes only if the content does
+	pending    map[netip.Addr]bool  // maps each unattached lease to the result of isPlain
+	targets    map[target]probeSpec // the readiness ports
+	ready      map[target]bool      // the probes' results
 }
 
 // add records one endpoint and its DNS data in the snapshot o. Call it only while o is being built, because other
@@ -33,7 +33,7 @@ func (o *observation) add(e *offer) {
 	if e.Attached {
 		o.attached[e.Addr] = e
 	} else {
-		o.stopped.Add(e.host)
+		o.unattached[e.Addr] = e
 		o.pending[e.Addr] = isPlain(e.host, e.Lease)
 	}
 }

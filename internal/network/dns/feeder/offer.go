@@ -191,7 +191,7 @@ func (a *Announcer) refresh(force bool) *observation {
 	a.mu.Unlock()
 	o := &observation{
 		subnets: subnets, attached: make(map[netip.Addr]*offer, len(endpoints)),
-		offers: make([]*offer, 0, len(endpoints)), targets: map[target]probeSpec{}, ready: ready, stopped: zone.StoppedServices{},
+		offers: make([]*offer, 0, len(endpoints)), targets: map[target]probeSpec{}, ready: ready, unattached: map[netip.Addr]*offer{},
 		pending: map[netip.Addr]bool{}, local: local,
 	}
 	several := siblings(endpoints, a.saved)

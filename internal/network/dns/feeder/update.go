@@ -65,7 +65,6 @@ func (f *Feeder) followOwn(b base, c *changes) {
 	if latest == f.observed {
 		return
 	}
-	c.stopped = f.observed == nil || !latest.stopped.Equal(f.observed.stopped)
 	c.local = f.observed == nil || latest.local != f.observed.local
 	c.plain = latest.pendingSince(f.observed)
 	if was := f.overlay.own.Subnets; !slices.Equal(was, latest.subnets) {
@@ -75,6 +74,7 @@ func (f *Feeder) followOwn(b base, c *changes) {
 		}
 	}
 	c.lease(f.overlay.setOwn(f.observed, latest)...)
+	c.lease(latest.unattachedSince(f.observed)...)
 	f.observed = latest
 }
 
@@ -89,9 +89,6 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	if c.all || c.rest || len(c.subnets) > 0 {
 		u.Origin.Peers = b.peers(f.cfg.Node)
 		c.lease(f.overlay.setPeers(u.Origin.Peers)...)
-	}
-	if f.observed != nil && (c.all || c.stopped) {
-		u.Stopped = f.observed.stopped
 	}
 	if f.observed != nil && (c.all || c.local) {
 		u.Local = f.observed.local
@@ -108,7 +105,7 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	}
 	if c.all {
 		u.Hosts = f.overlay.hosts(b)
-		u.Unattached = allUnattached(b.state, u.Hosts)
+		u.Unattached = f.allUnattached(b.state, u.Hosts)
 		return u
 	}
 	for k := range c.subnets {
@@ -120,7 +117,7 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 		if h := f.overlay.host(b, a); h.Name != "" {
 			u.Hosts = append(u.Hosts, h)
 		} else {
-			u.Gone, u.Unattached = append(u.Gone, a), appendUnattached(u.Unattached, b.state, a)
+			u.Gone, u.Unattached = append(u.Gone, a), f.appendUnattached(u.Unattached, b.state, a)
 		}
 	}
 	return u

@@ -40,7 +40,7 @@ type twoHosts struct {
 }
 
 func newTwoHosts(cfg Config, splits project.Splits, containers ...testContainer) *twoHosts {
-	b := &twoHosts{Server: New(cfg), local: zone.Local{Node: nodeA, Connected: []string{"apps", "back"}}, nameAt: map[string]string{}}
+	b := &twoHosts{Server: New(cfg), local: zone.Local{Node: nodeA}, nameAt: map[string]string{}}
 	u := zone.Update{
 		Settings: &zone.Settings{Listen: addr("10.1.0.1"), Laptops: []netip.Addr{addr("10.64.0.250")}}, Current: new(true), Splits: splits,
 		Networks: []zone.Network{{Name: "apps", Prefix: netip.MustParsePrefix("10.64.0.0/16")}, {Name: "back", Prefix: netip.MustParsePrefix("10.65.0.0/16")}},
@@ -80,7 +80,7 @@ func (b *twoHosts) add(number byte, c testContainer) (hosts []zone.Host) {
 	var connected []string
 	for _, network := range c.networks {
 		in := zone.LocalNames{DockerNetwork: network, Names: names}
-		if i := slices.Index(b.local.Connected, network); i >= 0 {
+		if i := slices.Index([]string{"apps", "back"}, network); i >= 0 {
 			in.Network, connected = network, append(connected, network)
 			in.DockerNames = append([]string{c.name, c.service}, c.aliases...)
 			lease := netip.AddrFrom4([4]byte{10, 64 + byte(i), 0, number})
@@ -91,7 +91,8 @@ func (b *twoHosts) add(number byte, c testContainer) (hosts []zone.Host) {
 				service.Name = c.label
 			}
 			l := ipam.Lease{Addr: lease, Node: node, Owner: ipam.Owner{Namespace: "moby", ID: local.ID}, Subnet: ipam.SubnetKey{Network: network}}
-			h, _ := zone.NewHost(l, service, ipam.LeaseNames{Primary: c.name, Aliases: strings.Join(names, ","), Project: c.project, AAAA: true})
+			published := ipam.LeaseNames{Primary: c.name, Aliases: strings.Join(c.aliases, ","), Project: c.project, AAAA: true}
+			h, _ := zone.NewHost(l, service, zone.Marks{ServiceByLabel: c.label != ""}.AddTo(published))
 			hosts = append(hosts, h)
 			b.nameAt[lease.String()], b.nameAt[link.Addr.String()] = where+c.name, where+c.name
 			if !c.remote && !c.stopped {
@@ -167,7 +168,7 @@ func TestOnlyReplicasShareAName(t *testing.T) {
 		"stopped in that project":     {[]testContainer{inShop, shopDB.down(), shopDB.there()}, nil, byDocker, ""},
 		"only there in that project":  {[]testContainer{inShop, db, shopDB.there()}, nil, byDocker, "here/db"},
 		"own project before a local":  {[]testContainer{inShop, shopDB, blogDB, shopDB.there()}, nil, "here/shop-db-1", "here/shop-db-1"},
-		"no local container":          {[]testContainer{plain, db.there(), blogDB.there()}, nil, "there/blog-db-1 there/db", "there/blog-db-1 there/db"},
+		"no local container":          {[]testContainer{plain, db.there(), blogDB.there()}, nil, byDocker, ""},
 		"local in another network":    {[]testContainer{plain, db.in("private"), db.there()}, nil, "there/db", "there/db"},
 		"a split project":             {[]testContainer{plain, shopDB, shopDB.there(), blogDB.there()}, split, "here/shop-db-1 there/shop-db-1", "here/shop-db-1 there/shop-db-1"},
 		"moved":                       {[]testContainer{plain, shopDB.down(), shopDB.there(), db.there()}, split, "there/shop-db-1", "there/shop-db-1"},
@@ -258,18 +259,16 @@ func TestNameInsideAndOutsideTheCluster(t *testing.T) {
 	}
 }
 
-func TestNamesakesOutsideConnectedNetworks(t *testing.T) {
+// TestLaptopHasNoMachine asks from a laptop that connects through the machine of one of two namesakes.
+func TestLaptopHasNoMachine(t *testing.T) {
 	t.Parallel()
-	const both = "here/db there/db"
 	db := testContainer{name: "db"}
 	b := newTwoHosts(Config{}, nil, testContainer{name: "client"}, db, db.there())
 	q := dns.Question{Name: "db.apps." + zone.Domain, Qtype: dns.TypeA}
-	if got := b.containersIn(b.zone.Resolve(q, addr("10.64.0.250"))); got != both {
-		t.Errorf("a laptop gets %q, want %q", got, both)
-	}
-	b.Apply(zone.Update{Local: &zone.Local{Node: nodeA, Connected: []string{"back"}}})
-	if got := b.resolve("db.", dns.TypeA); got != both {
-		t.Errorf("if only another network is connected, db leads to %q, want %q", got, both)
+	for client, want := range map[string]string{"10.64.0.250": "", "10.1.0.1": "here/db"} {
+		if got := b.containersIn(b.zone.Resolve(q, addr(client))); got != want {
+			t.Errorf("%s gets %q, want %q", client, got, want)
+		}
 	}
 }
 
@@ -279,7 +278,7 @@ func TestRecreatedNamesake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := testContainer{name: "db"}
 		b := newTwoHosts(Config{}, nil, testContainer{name: "client"}, db.down(), db.there(), testContainer{name: "moving"}.down())
-		removed := &zone.Local{Node: nodeA, Connected: b.local.Connected, Containers: b.local.Containers[:1]}
+		removed := &zone.Local{Node: nodeA, Containers: b.local.Containers[:1]}
 		b.client.DockerNames = nil
 		b.Apply(zone.Update{Local: removed})
 		b.Apply(zone.Update{Hosts: b.add(9, testContainer{name: "moving"}.there().in("apps"))})
@@ -304,7 +303,7 @@ func TestNamesakesAreRecreatedTogether(t *testing.T) {
 	t.Parallel()
 	db := testContainer{name: "db"}
 	b := newTwoHosts(Config{}, nil, testContainer{name: "client"}, db.down())
-	removed := &zone.Local{Node: nodeA, Connected: b.local.Connected, Containers: b.local.Containers[:1]}
+	removed := &zone.Local{Node: nodeA, Containers: b.local.Containers[:1]}
 	b.client.DockerNames = nil
 	remote := b.add(9, db.there().in("apps"))
 	b.Apply(zone.Update{Hosts: remote})
@@ -347,12 +346,12 @@ func TestReservationsAreSaved(t *testing.T) {
 
 // manage turns the connected networks into managed ones.
 func (b *twoHosts) manage() {
-	b.local.Connected = nil
-	b.local.Containers = slices.DeleteFunc(slices.Clone(b.local.Containers), func(c zone.LocalContainer) bool { return c.Project == "" })
+	b.local.Containers = slices.Clone(b.local.Containers)
 	for i, c := range b.local.Containers {
 		b.local.Containers[i].Networks = nil
 		for _, n := range c.Networks {
-			b.local.Containers[i].Networks = append(b.local.Containers[i].Networks, zone.LocalNames{DockerNetwork: n.DockerNetwork, Names: n.Names})
+			n.DockerNames = nil
+			b.local.Containers[i].Networks = append(b.local.Containers[i].Networks, n)
 		}
 	}
 	for i := range b.client.Links {
@@ -377,17 +376,18 @@ func TestProjectsOfOneNameInManagedNetwork(t *testing.T) {
 		records        []ipam.Placement
 		want, wantFull string
 	}{
-		"both run":                   {[]testContainer{client, db, db.there()}, nil, byDocker, own},
-		"its own is stopped":         {[]testContainer{client, db.down(), db.there()}, nil, byDocker, ""},
-		"stopped beside a third":     {[]testContainer{client, db.down(), blogDB, db.there()}, nil, "", ""},
-		"its own is in no cluster":   {[]testContainer{client.in("apps", "private"), db.in("private"), db.there()}, nil, byDocker, ""},
-		"its own is in a second":     {[]testContainer{client.in("apps", "back"), db.in("back"), db.there()}, nil, byDocker, own},
-		"it has none":                {[]testContainer{client, db.there(), blogDB.there()}, nil, other, other},
-		"a client of no project":     {[]testContainer{{name: "client"}, db, db.there()}, nil, own + " " + other, own + " " + other},
-		"replicas by label":          {[]testContainer{client, labelled, labelled.there()}, nil, own + " " + other, own + " " + other},
-		"joined":                     {[]testContainer{client, db, db.there()}, joinedWith(nodeA), own + " " + other, own + " " + other},
-		"joined by an older release": {[]testContainer{client, db.down(), db.there()}, []ipam.Placement{{Node: nodeB, Project: "shop", Joined: true}}, other, other},
-		"joined with a third":        {[]testContainer{client, db, db.there()}, joinedWith("third"), byDocker, own},
+		"both run":                    {[]testContainer{client, db, db.there()}, nil, byDocker, own},
+		"its own is stopped":          {[]testContainer{client, db.down(), db.there()}, nil, byDocker, ""},
+		"stopped beside a third":      {[]testContainer{client, db.down(), blogDB, db.there()}, nil, "", ""},
+		"its own is in no cluster":    {[]testContainer{client.in("apps", "private"), db.in("private"), db.there()}, nil, byDocker, ""},
+		"its own is in a second":      {[]testContainer{client.in("apps", "back"), db.in("back"), db.there()}, nil, byDocker, own},
+		"it has none":                 {[]testContainer{client, db.there()}, nil, other, other},
+		"it has none, and two others": {[]testContainer{client, db.there(), blogDB.there()}, nil, byDocker, ""},
+		"a client of no project":      {[]testContainer{{name: "client"}, db, db.there()}, nil, byDocker, own},
+		"replicas by label":           {[]testContainer{client, labelled, labelled.there()}, nil, own + " " + other, own + " " + other},
+		"joined":                      {[]testContainer{client, db, db.there()}, joinedWith(nodeA), own + " " + other, own + " " + other},
+		"joined by an older release":  {[]testContainer{client, db.down(), db.there()}, []ipam.Placement{{Node: nodeB, Project: "shop", Joined: true}}, other, other},
+		"joined with a third":         {[]testContainer{client, db, db.there()}, joinedWith("third"), byDocker, own},
 	} {
 		b := newTwoHosts(Config{}, project.SplitsOf(slices.Values(tt.records)), tt.containers...)
 		b.Apply(zone.Update{Placed: project.SplitServices(slices.Values(tt.records), nodeA)})

@@ -70,7 +70,7 @@ func TestNewNeighbourHasDockersRecords(t *testing.T) {
 // answer in Docker's place, but with the IPv6 address that only Docker knows.
 func TestOwnServiceHasDockersIPv6Address(t *testing.T) {
 	t.Parallel()
-	local := zone.Local{Node: nodeA, Connected: []string{ipam.DefaultNetwork}}
+	local := zone.Local{Node: nodeA}
 	var hosts []zone.Host
 	for i, c := range []struct{ id, project, service string }{{"aaaaaaaaaaaa", "shop", "app"}, {neighbourID, "shop", "db"}, {"cccccccccccc", "blog", "db"}} {
 		name := c.project + "-" + c.service

@@ -83,8 +83,7 @@ func TestOwnServiceInDocker(t *testing.T) {
 	}
 	app := leaseHost("172.16.0.2", "app", ipam.Service{}, ipam.LeaseNames{Project: "shop"})
 	local, remote, namesake := db("172.16.0.3", "shop", nodeA), db("172.16.4.3", "shop", nodeB), db("172.16.0.4", "blog", nodeA)
-	gone, stopped := []netip.Addr{local.Addr, remote.Addr}, zone.StoppedServices{}
-	stopped.Add(local)
+	gone, stopped := []netip.Addr{local.Addr, remote.Addr}, []zone.Host{local}
 	const docker = "Docker answers"
 	for _, tt := range []struct {
 		name  string
@@ -93,18 +92,19 @@ func TestOwnServiceInDocker(t *testing.T) {
 		want  string
 	}{
 		{"elsewhere", []zone.Host{remote}, zone.Update{}, "172.16.4.3"},
-		{"stopped elsewhere", []zone.Host{remote}, zone.Update{Gone: gone}, ""},
+		{"stopped elsewhere", []zone.Host{remote}, zone.Update{Gone: gone, Placed: zone.PlacedServices{"shop": {"db": true}}}, ""},
 		{"recorded elsewhere", []zone.Host{namesake}, zone.Update{Placed: zone.PlacedServices{"shop": {"db": true}}}, ""},
 		{"here", []zone.Host{local}, zone.Update{}, docker},
-		{"stopped here", []zone.Host{local}, zone.Update{Gone: gone, Stopped: stopped}, docker},
+		{"stopped here", []zone.Host{local}, zone.Update{Gone: gone, Unattached: stopped}, docker},
 		{"beside a namesake", []zone.Host{local, namesake}, zone.Update{}, "172.16.0.3"},
-		{"stopped beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone, Stopped: stopped}, ""},
+		{"stopped beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone, Unattached: stopped}, ""},
 		{"recorded here beside a namesake", []zone.Host{namesake}, zone.Update{Placed: zone.PlacedServices{"shop": {"db": false}}}, ""},
 		{"being recreated beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone}, ""},
 		{"only the namesake", []zone.Host{namesake}, zone.Update{}, docker},
 	} {
 		s := New(Config{})
 		s.zone = zoneOfHosts(append(tt.hosts, app)...)
+		s.Apply(zone.Update{Splits: project.Splits{"shop": {nodeA, nodeB}}, Local: &zone.Local{Node: nodeA}})
 		s.Apply(tt.then)
 		for _, h := range []zone.Host{app, local, namesake} {
 			link := control.DockerLink{Network: "default", DockerNetwork: "shared", Lease: h.Addr, Addr: h.Addr}
@@ -131,6 +131,7 @@ func TestNamesakeByNetwork(t *testing.T) {
 	app.Networks, own.Node = []string{"default", "dev"}, nodeB
 	s := New(Config{})
 	s.zone = zoneOfHosts(app, own, leaseHost("172.16.0.4", "blog-db", db, ipam.LeaseNames{Project: "blog"}))
+	s.Apply(zone.Update{Splits: project.Splits{"shop": {nodeA, nodeB}}})
 	r := &control.Relay{Owner: app.Owner, Client: app.Addr, DockerNames: []string{"db"}, Links: []control.DockerLink{
 		{Network: "default", DockerNetwork: "shared"}, {Network: "dev", DockerNetwork: "shop_dev"},
 	}}

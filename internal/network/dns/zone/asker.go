@@ -14,6 +14,7 @@ type Asker struct {
 	Container string     `json:"container"` // NAMESPACE/CONTAINER
 	Addr      netip.Addr `json:"addr"`      // the container's address in its first network
 	Networks  []string   `json:"networks"`
+	Namespace string     `json:"namespace,omitempty"` // see Host.Namespace
 }
 
 // ClientIn returns a stand-in client address, so that a diagnostic query can be answered as if it came from the given
@@ -69,7 +70,7 @@ func (z *Zone) Askers(typed string, isLocal func(netip.Addr) bool) []Asker {
 		if len(h.Networks) == 0 {
 			h.Networks = []string{h.Network}
 		}
-		out = append(out, Asker{Container: h.Owner, Addr: h.Addr, Networks: h.Networks})
+		out = append(out, Asker{Container: h.Owner, Addr: h.Addr, Networks: h.Networks, Namespace: h.Namespace()})
 	}
 	return out
 }

@@ -1,7 +1,6 @@
 package zone
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 )
@@ -16,14 +15,6 @@ func (z *Zone) Check() error {
 	if got, want := indexOf(z), indexOf(rebuilt); !maps.Equal(got, want) {
 		return fmt.Errorf("the name index is %v, want %v", got, want)
 	}
-	// The live index may have more services than the rebuilt index, because a project remembers its former services.
-	covers := func(got, want *composeProject) bool {
-		maps.Copy(want.services, got.services)
-		return got.hosts == want.hosts && maps.Equal(got.services, want.services)
-	}
-	if !maps.EqualFunc(z.projects, rebuilt.projects, covers) {
-		return errors.New("the project index does not match the hosts")
-	}
 	return nil
 }
 
@@ -34,4 +25,12 @@ func indexOf(z *Zone) map[string]string {
 		index[full] = fmt.Sprint(z.names.get(full))
 	}
 	return index
+}
+
+// InheritDeparted gives z the removed containers that another zone remembers, so that a test can compare the answers of
+// both. No other goroutine may use z yet.
+func (z *Zone) InheritDeparted(other *Zone) {
+	other.mu.RLock()
+	defer other.mu.RUnlock()
+	z.departed = maps.Clone(other.departed)
 }

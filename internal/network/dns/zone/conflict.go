@@ -2,116 +2,151 @@ package zone
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
-
-	"stellar.io/stellar/ipam"
 )
 
-// Conflict describes a DNS name that unrelated containers share, or that shadows a static record.
+// Conflict describes a name that gives a running container no address, or that shadows a record.
 type Conflict struct {
 	Name string // fully qualified, without the trailing dot
-	// Record is the name of the static record that the containers shadow, in the form that `stellar dns set` accepts.
-	// If Record is empty, the conflict is between unrelated containers that share Name.
-	Record     string
-	Containers []string // "NAMESPACE/ID on NODE", sorted
+	// Record is the name of the record that the containers shadow, in the form that `stellar dns set` accepts. It is empty
+	// for a name without an address.
+	Record       string
+	Problem, Fix string
+	// IsExpected is true if the conflict usually does no harm, because nobody asks for the name. Compose projects, hosts
+	// that were set up apart, and namespaces often use the same names.
+	IsExpected bool
 }
 
-// Conflicts returns the names that unrelated containers share and the names that shadow a record,
-// sorted by name.
-func (in Inventory) Conflicts() (out []Conflict) {
-	records := map[string][]Record{}
-	for _, r := range in.records {
-		records[r.Name] = append(records[r.Name], r)
-	}
-	for full, hosts := range in.hostsByName() {
-		name := strings.TrimSuffix(full, ".")
-		if mixed := in.mixedUp(hosts); len(mixed) > 0 {
-			out = append(out, Conflict{Name: name, Containers: in.describe(mixed)})
+// Conflicts returns the conflicts of the whole cluster, sorted by name. Equal names are no conflict if each running
+// container of their network has an owner that is nearest to it.
+func (in Inventory) Conflicts() (all []Conflict) {
+	z := in.zone()
+	clients := in.clientsByNetwork(z)
+	for _, full := range z.names.sorted() {
+		if len(z.hostAddrs(full)) == 0 {
+			continue
 		}
-		for _, record := range shadowed(full, hosts[0].Network) {
-			if slices.ContainsFunc(records[record], func(r Record) bool { return !r.leadsTo(full, hosts) }) {
-				out = append(out, Conflict{Name: name, Record: strings.TrimSuffix(record, "."+Domain), Containers: in.describe(hosts)})
+		_, network := splitHostName(full)
+		if m, found := z.firstConflict(full, clients[network]); found {
+			m = z.explain(m, in.server)
+			all = append(all, Conflict{Name: strings.TrimSuffix(full, "."), Problem: m.Problem, Fix: m.Fix, IsExpected: z.isExpected(m)})
+		}
+		all = append(all, z.shadowedRecords(full)...)
+	}
+	for _, network := range slices.Sorted(maps.Keys(clients)) {
+		all = append(all, in.namespaceConflicts(z, network, clients[network])...)
+	}
+	slices.SortStableFunc(all, func(a, b Conflict) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// sampleClient stands for the running containers of a network that get the same answers.
+type sampleClient struct {
+	client
+	isDocker bool
+}
+
+// clientsByNetwork returns the different clients of each network. Laptops and external services do not count.
+func (in Inventory) clientsByNetwork(z *Zone) map[string][]sampleClient {
+	type member struct {
+		sampleClient
+		network string
+	}
+	clients, seen := map[string][]sampleClient{}, map[member]bool{}
+	for i := range in.hosts {
+		h := &in.hosts[i]
+		c := sampleClient{clientOf(h), h.IsDocker()}
+		if !seen[member{c, h.Network}] && !z.isLaptop(h.Addr) && !z.owners().Of(h).External {
+			seen[member{c, h.Network}], clients[h.Network] = true, append(clients[h.Network], c)
+		}
+	}
+	return clients
+}
+
+// firstConflict returns a meaning of the name that is ambiguous for one of the clients. If there is none, it returns one in
+// which a stopped container keeps the name from a running one.
+func (z *Zone) firstConflict(full string, clients []sampleClient) (conflict Meaning, found bool) {
+	if len(z.appendClaims(nil, full, &view{})) < 2 {
+		return conflict, false
+	}
+	for _, c := range clients {
+		m := z.meaningOf(full, &view{sender: c.client}, new(claimBuffer))
+		isOfOtherEngine := func(claim Claim) bool { return !claim.isDocker }
+		dockerAnswers := c.isDocker && m.scope == onMachine && !slices.ContainsFunc(m.Claims, isOfOtherEngine)
+		switch {
+		case m.Reason == ReasonAmbiguous && !dockerAnswers && z.recordInPlaceOf(full, m) == "":
+			return m, true
+		case m.Reason == ReasonStopped && !m.isInProject() && len(m.runningNamesakes()) > 0:
+			conflict, found = m, true
+		}
+	}
+	return conflict, found
+}
+
+// isExpected returns Conflict.IsExpected for a name without an address.
+func (z *Zone) isExpected(m Meaning) bool {
+	isSurprising := func(c Claim) bool {
+		keptByMachine := m.scope > expectedOnMachine && z.hosts.get(c.Addr).Connected
+		return c.Owner.Project == "" && !keptByMachine
+	}
+	return m.Reason != ReasonAmbiguous || !slices.ContainsFunc(m.Claims, isSurprising)
+}
+
+// namespaceConflicts returns one conflict for each namespace of a network's clients that lacks names of other namespaces.
+func (in Inventory) namespaceConflicts(z *Zone, network string, clients []sampleClient) (all []Conflict) {
+	namespaces := map[string]bool{}
+	for _, c := range clients {
+		namespaces[c.namespace] = true
+	}
+	for _, namespace := range slices.Sorted(maps.Keys(namespaces)) {
+		missing := map[string]Meaning{}
+		for _, h := range in.hosts {
+			if h.Network != network || h.Namespace() == namespace || z.isLaptop(h.Addr) {
+				continue
+			}
+			full := HostName(slices.Concat(h.Services, []string{h.Name})[0], network)
+			m := z.meaningOf(full, &view{sender: client{namespace: namespace}}, new(claimBuffer))
+			if m.Reason == ReasonOtherNamespace && z.recordInPlaceOf(full, m) == "" {
+				missing[full] = m
 			}
 		}
+		if len(missing) == 0 {
+			continue
+		}
+		first := slices.Min(slices.Collect(maps.Keys(missing)))
+		m := z.explain(missing[first], in.server)
+		problem := fmt.Sprintf("for the containers of namespace %s, %s", namespace, m.Problem)
+		if len(missing) > 1 {
+			problem += fmt.Sprintf(" (`stellar dns ls` lists %d more such names)", len(missing)-1)
+		}
+		all = append(all, Conflict{Name: strings.TrimSuffix(first, "."), Problem: problem, Fix: m.Fix, IsExpected: true})
 	}
-	slices.SortFunc(out, func(a, b Conflict) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Record, b.Record)) })
-	return out
+	return all
 }
 
-// mixedUp returns those hosts of one name that a client cannot tell apart. Each containerd namespace keeps its own names.
-//
-// In a connected network each machine keeps its own names, so only the containers of one machine can conflict. A node
-// outside the network does not know whether Docker's containers are in a connected network, and leaves that to the
-// network's nodes.
-func (in Inventory) mixedUp(hosts []*Host) (mixed []*Host) {
-	network := hosts[0].Network
-	allOfDocker := !slices.ContainsFunc(hosts, func(h *Host) bool { return !h.IsDocker() })
-	byMachine := in.local.connects(network) || allOfDocker && !in.ownNetworks[network]
-	type scope struct {
-		namespace string
-		node      ipam.NodeID
-	}
-	groups := map[scope][]*Host{}
-	for _, h := range hosts {
-		key := scope{namespace: h.Namespace()}
-		if byMachine {
-			key.node = h.Node
-		}
-		groups[key] = append(groups[key], h)
-	}
-	for _, group := range groups {
-		if in.inConflict(group) {
-			mixed = append(mixed, group...)
-		}
-	}
-	return mixed
-}
-
-// inConflict reports whether it is a problem that the hosts share a DNS name. Sharing is harmless in two cases:
-//   - All hosts are replicas of one service.
-//   - All hosts belong to compose projects, and each project uses the name for only one service. Two projects can both
-//     have a "db", for example, because a container resolves the name within its own project.
-func (in Inventory) inConflict(hosts []*Host) bool {
-	// A host's role is its service, or its container if it has no service.
-	roles, byProject := map[string]bool{}, map[string]string{}
-	separated := true
-	for _, h := range hosts {
-		role := in.container(h)
-		if len(h.Services) > 0 {
-			role = h.Services[0]
-		}
-		other, seen := byProject[h.Project]
-		conflictsInProject := seen && other != role
-		separated = separated && h.Project != "" && !conflictsInProject
-		roles[role], byProject[h.Project] = true, role
-	}
-	return len(roles) > 1 && !separated
-}
-
-// shadowed takes a container's fully qualified name, and returns the static record names that the container would hide.
+// shadowedRecords returns a conflict for each record that the containers with a fully qualified name hide.
 //
 // For example, a container named a.printer hides the records a.printer.NETWORK and a.printer. It also hides the record
 // printer. That record is a fallback for when the name printer.NETWORK does not exist, and in DNS a name exists as soon
 // as it has a subdomain.
-func shadowed(full, network string) []string {
-	name := strings.TrimSuffix(full, "."+network+"."+Domain)
-	return slices.Compact([]string{full, name + "." + Domain, name[strings.LastIndexByte(name, '.')+1:] + "." + Domain})
-}
-
-// leadsTo reports whether r points to one of the hosts, either by address or as a CNAME for their fully qualified name.
-// Users add such a record to make a container's name visible in other networks, so it does not count as a conflict.
-func (r Record) leadsTo(full string, hosts []*Host) bool {
-	return r.Target == full || r.Target+Domain == full || slices.ContainsFunc(hosts, func(h *Host) bool { return h.Addr == r.Addr })
-}
-
-func (in Inventory) container(h *Host) string { return h.Owner + " on " + in.nodes[h.Node] }
-
-func (in Inventory) describe(hosts []*Host) []string {
-	all := map[string]bool{}
-	for _, h := range hosts {
-		all[in.container(h)] = true
+func (z *Zone) shadowedRecords(full string) (all []Conflict) {
+	short, _ := splitHostName(full)
+	// Users point a record to a container to make its name visible in other networks and namespaces.
+	leadsElsewhere := func(r Record) bool {
+		return r.Target != full && r.Target+Domain != full && !slices.Contains(z.hostAddrs(full), r.Addr)
 	}
-	return slices.Sorted(maps.Keys(all))
+	for _, name := range slices.Compact([]string{full, short + "." + Domain, LastLabel(short) + "." + Domain}) {
+		if !slices.ContainsFunc(z.records[name], leadsElsewhere) {
+			continue
+		}
+		c := Conflict{Name: strings.TrimSuffix(full, "."), Record: strings.TrimSuffix(name, "."+Domain)}
+		owners := z.listOwners(slices.DeleteFunc(z.appendClaims(nil, full, &view{}), func(c Claim) bool { return !c.Runs() }))
+		c.Problem = fmt.Sprintf("the record %s of stellar dns set is shadowed by %s, a name of %s", c.Record, c.Name, owners)
+		c.Fix = "stellar dns rm " + c.Record
+		all = append(all, c)
+	}
+	return all
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/miekg/dns"
+
+	"stellar.io/stellar/ipam"
 )
 
 // Entry is one row in the listing of the zone: a name with one of its addresses, or with its CNAME target.
@@ -18,8 +20,13 @@ type Entry struct {
 	Source    string `json:"source"`
 	Container string `json:"container,omitempty"` // NAMESPACE/CONTAINER
 	// State is "answered", or the reason why DNS answers omit the entry: "not ready", "machine does not answer",
-	// "draining", StateHidden, StateNoTarget or StateNetworkName.
+	// "draining", StateHidden, StateAmbiguous, StateNoTarget or StateNetworkName.
 	State string `json:"state"`
+	// Problem and Fix are those of Meaning, if the name has no address because of a namesake.
+	Problem string `json:"problem,omitempty"`
+	Fix     string `json:"fix,omitempty"`
+	// Namespace is the only containerd namespace whose containers get the entry. It is empty for the default one.
+	Namespace string `json:"namespace,omitempty"`
 	// Shared is true if this host name resolves to several containers.
 	Shared bool `json:"shared,omitempty"`
 	// Override is true if Name is a public name, for which clients get this record.
@@ -58,58 +65,65 @@ const answered = "answered"
 // IsAnswered reports whether DNS answers include the entry.
 func (e Entry) IsAnswered() bool { return e.State == answered }
 
-// StateHidden is the Entry.State of another machine's container whose name a container of this node has reserved.
-const StateHidden = "hidden by local container"
+// The values of Entry.State for a container whose name does not lead to it.
+const (
+	StateHidden    = "hidden by local container" // This node's clients have a nearer owner of the name.
+	StateAmbiguous = "ambiguous name"            // An unrelated owner has the name at the same distance.
+)
 
-// appendHostEntries appends the entries of all containers with the given fully qualified name. The caller has locked z.
+// appendHostEntries appends the entries of all containers with the given fully qualified name. The state of each one is
+// for a client on this node in the container's own namespace and project. The caller has locked z.
 func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
-	// A replica competes only with the replicas in its own namespace and compose project, so find each one's best rank.
-	type project struct{ namespace, name string }
-	projectOf := func(h Host) project { return project{h.Namespace(), h.Project} }
-	addrs, bestOfProject := slices.Concat(n.hosts, n.ready), map[project]Rank{}
-	reserved := z.reservationOf(full, netip.Addr{})
-	isHidden := func(a netip.Addr) bool { return reserved != nil && !reserved.admits(z.hosts.get(a)) }
-	isShared := len(slices.DeleteFunc(slices.Clone(n.hosts), isHidden)) > 1
-	for _, a := range addrs {
+	meanings := map[client]Meaning{}
+	answers := map[client][]netip.Addr{}
+	for i, a := range slices.Concat(n.hosts, n.ready) {
 		h := z.hosts.get(a)
-		best, seen := bestOfProject[projectOf(h)]
-		rank, withheld := z.rankAs(full, n, h)
-		isBestSoFar := !seen || rank < best
-		if !withheld && !isHidden(a) && isBestSoFar {
-			bestOfProject[projectOf(h)] = rank
+		isOwnName := i < len(n.hosts)
+		if isOwnName && h.hiddenID(full) {
+			continue
 		}
-	}
-	if slices.ContainsFunc(z.records[full], func(r Record) bool { return r.Addr.Is4() }) {
-		for key := range bestOfProject {
-			bestOfProject[key] = RankPreferred // A static A record ranks like a preferred replica.
-		}
-	}
-	for i, a := range addrs {
-		h := z.hosts.get(a)
-		e := Entry{Name: strings.TrimSuffix(full, "."), Type: "A", Value: a.String(), Node: z.machines[h.Node].Name, Source: "service", Container: h.Owner, State: answered}
-		if i < len(n.hosts) {
-			if h.hiddenID(full) {
-				continue
+		c := client{node: z.self(), namespace: h.Namespace(), project: h.Project}
+		m, known := meanings[c]
+		if !known {
+			m = z.meaningOf(full, &view{sender: c}, new(claimBuffer))
+			if m.Reason != 0 && z.recordInPlaceOf(full, m) == "" {
+				m = z.explain(m, "")
 			}
-			e.Source, e.Shared = "host", isShared
+			meanings[c] = m
+			answers[c], _ = z.bestAddrs(full, m.Addrs())
 		}
-		if rank, withheld := z.rankAs(full, n, h); withheld || rank > bestOfProject[projectOf(h)] {
-			e.State = omittedState(rank)
+		e := Entry{
+			Name: strings.TrimSuffix(full, "."), Type: "A", Value: a.String(), Node: z.machines[h.Node].Name,
+			Source: "service", Container: h.Owner, State: answered, Problem: m.Problem, Fix: m.Fix,
 		}
-		if isHidden(a) {
-			e.State, e.Shared = StateHidden, false
+		if !slices.Contains(answers[c], a) {
+			e.State = z.omittedState(full, n, h, m)
+		}
+		if isOwnName {
+			isMeant := func(a netip.Addr) bool { return m.Includes(z.hosts.get(a).Node, z.hosts.get(a).containerID()) }
+			isOther := func(other netip.Addr) bool { return other != a && isMeant(other) }
+			e.Source, e.Shared = "host", isMeant(a) && slices.ContainsFunc(n.hosts, isOther)
+		}
+		if c.namespace != ipam.DefaultNamespace {
+			e.Namespace = c.namespace
 		}
 		out = append(out, z.withAAAA(e, h)...)
 	}
 	return out
 }
 
-// omittedState returns the Entry.State text that explains why DNS answers omit a replica.
-func omittedState(rank Rank) string {
-	switch rank {
-	case RankDead, RankUnreachable:
+// omittedState returns the Entry.State text that explains why DNS answers omit a container. m is the name's meaning.
+func (z *Zone) omittedState(full string, n name, h Host, m Meaning) string {
+	isContainer := func(c Claim) bool { return c.Addr == h.Addr }
+	isMeant := slices.ContainsFunc(m.Claims, isContainer)
+	switch rank, _ := z.rankAs(full, n, h); {
+	case isMeant && m.Reason == ReasonAmbiguous:
+		return StateAmbiguous
+	case !isMeant && m.scope < inCluster:
+		return StateHidden
+	case rank == RankDead, rank == RankUnreachable:
 		return "machine does not answer"
-	case RankDraining:
+	case rank == RankDraining:
 		return "draining"
 	default:
 		return "not ready"

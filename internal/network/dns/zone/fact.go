@@ -56,6 +56,8 @@ type Host struct {
 	// Secondary are its own names besides Name. Aliases are answered as Services are.
 	Secondary []string `json:"secondary,omitempty"`
 	Aliases   []string `json:"aliases,omitempty"`
+	// OwnAliases are the aliases that are not in Aliases because they are its own names too, joined by commas.
+	OwnAliases string `json:"ownAliases,omitempty"`
 	// Hostname, if set, is the one of Secondary by which the container calls itself, and which reverse lookups answer.
 	Hostname string `json:"hostname,omitempty"`
 	// Project is its compose project, CNINetwork the name of its network in the CNI configuration.
@@ -107,10 +109,35 @@ type Network struct {
 	Sees []string `json:"sees,omitempty"`
 }
 
+// NetworksOf returns the networks of a state. The result is not nil, which in an Update would mean "unchanged".
+func NetworksOf(s *ipam.State) []Network {
+	sees := map[string][]string{}
+	for g := range s.Grants() { // sorted by From and To
+		sees[g.From] = append(sees[g.From], g.To)
+	}
+	networks := []Network{}
+	cluster, _ := s.Cluster() // A state without a cluster has no networks.
+	for _, n := range cluster.Networks {
+		granted := slices.Compact(sees[n.Name])
+		for _, p := range n.Prefixes() {
+			networks = append(networks, Network{Name: n.Name, Prefix: p, Sees: granted})
+		}
+	}
+	return networks
+}
+
 // HostOf returns what a lease of the state is called; false for one that nobody has at
 // present, or whose node was removed. It is pure.
 func HostOf(s *ipam.State, l ipam.Lease) (Host, bool) {
-	if n, ok := s.Node(l.Node); l.State != ipam.Attached || !ok || n.Removed {
+	if l.State != ipam.Attached {
+		return Host{}, false
+	}
+	return HolderOf(s, l)
+}
+
+// HolderOf is like HostOf, but also accepts the lease of a container that does not run.
+func HolderOf(s *ipam.State, l ipam.Lease) (Host, bool) {
+	if n, ok := s.Node(l.Node); l.State == ipam.Cooling || !ok || n.Removed {
 		return Host{}, false
 	}
 	return NewHost(l, s.Service(l), s.LeaseNames(l))
@@ -140,6 +167,7 @@ func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool)
 			h.Aliases = append(h.Aliases, name)
 		}
 	}
+	h.OwnAliases = ownAliases(own, names, svc.Name)
 	if name := strings.ToLower(names.Hostname); slices.Contains(h.Secondary, name) {
 		h.Hostname = name
 	}
@@ -150,6 +178,17 @@ func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool)
 		h.Owner = l.Owner.Namespace + "/" + l.Owner.ID
 	}
 	return h, true
+}
+
+// ownAliases returns Host.OwnAliases, given the container's own names. A compose service's name is no alias.
+func ownAliases(own []string, names ipam.LeaseNames, service string) string {
+	aliases := slices.DeleteFunc(addNames(nil, ipam.SplitNames(names.Aliases)), func(alias string) bool {
+		if strings.EqualFold(alias, service) {
+			return names.Project != ""
+		}
+		return !slices.Contains(own, alias)
+	})
+	return strings.Join(aliases, ",")
 }
 
 // addNames appends the valid names of more that list lacks, in lower case.
@@ -174,6 +213,9 @@ func (h Host) ownNames() []string { return append([]string{h.Name}, h.Secondary.
 
 // sharedNames returns the names for which the readiness of the host counts; see Rank.
 func (h Host) sharedNames() []string { return slices.Concat(h.Services, h.Aliases) }
+
+// allNames returns each name of the host once.
+func (h Host) allNames() []string { return addNames(h.ownNames(), h.sharedNames()) }
 
 // IsCalled reports whether name, in lower case, is one of the host's names in its network, whether or not it is ready.
 func (h Host) IsCalled(name string) bool {

@@ -7,8 +7,36 @@ import (
 	"strings"
 	"unicode"
 
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/ipam"
 )
+
+// NamespaceOf returns the namespace of an owner of the form NAMESPACE/ID. Docker's namespace counts as the default one,
+// because a service may run on both engines.
+func NamespaceOf(owner string) string {
+	namespace, _, hasNamespace := strings.Cut(owner, "/")
+	if !hasNamespace || namespace == "" || dockerstate.PlainNamespace(namespace) == dockerstate.Namespace {
+		return ipam.DefaultNamespace
+	}
+	return namespace
+}
+
+// Namespace returns the containerd namespace among whose names the host's names count.
+func (h Host) Namespace() string {
+	if h.Kind == KindAttachment {
+		return ipam.DefaultNamespace
+	}
+	return NamespaceOf(h.Owner)
+}
+
+// IsDocker reports whether the host is a container of Docker.
+func (h Host) IsDocker() bool {
+	namespace, _, _ := strings.Cut(h.Owner, "/")
+	return dockerstate.PlainNamespace(namespace) == dockerstate.Namespace
+}
+
+// containerID returns the host's owner without its namespace.
+func (h Host) containerID() string { return h.Owner[strings.IndexByte(h.Owner, '/')+1:] }
 
 // Shareable returns a copy of h for other nodes, without the fields that only the container's own node uses.
 func (h Host) Shareable() Host {
@@ -28,7 +56,7 @@ func (h Host) WellFormed() bool {
 		return false
 	}
 	namesFit := len(strings.Join(names, ",")) <= 2*ipam.MaxNameList+4*maxName
-	textsFit := len(texts) <= 4*maxName && len(h.Ports) <= ipam.MaxNameList
+	textsFit := len(texts) <= 4*maxName && max(len(h.Ports), len(h.OwnAliases)) <= ipam.MaxNameList
 	return namesFit && textsFit && !strings.ContainsFunc(texts, unicode.IsControl)
 }
 
@@ -46,7 +74,7 @@ func (h Host) Equal(o Host) bool {
 		return false
 	}
 	sameNames := slices.Equal(h.Services, o.Services) && slices.Equal(h.Secondary, o.Secondary) && slices.Equal(h.Aliases, o.Aliases)
-	if !sameNames || h.Hostname != o.Hostname {
+	if !sameNames || h.Hostname != o.Hostname || h.OwnAliases != o.OwnAliases {
 		return false
 	}
 	sameSearch := slices.Equal(h.Search, o.Search) && slices.Equal(h.Networks, o.Networks) && maps.Equal(h.Links, o.Links)

@@ -35,7 +35,7 @@ type hostGroup struct {
 	network, project, cniNetwork string
 	marks                        Marks
 	kind                         Kind
-	hostname                     string // usually empty
+	hostname, ownAliases         string // usually empty
 	ports                        namedport.List
 	httpProbe                    bool
 }
@@ -51,7 +51,7 @@ type localHost struct {
 // set stores h, whose address is IPv4.
 func (t hostTable) set(h Host) {
 	p := &packedHost{
-		group: unique.Make(hostGroup{h.Node, h.Network, h.Project, h.CNINetwork, h.Marks, h.Kind, h.Hostname, h.Ports, h.HTTPProbe}), owner: h.Owner,
+		group: unique.Make(hostGroup{h.Node, h.Network, h.Project, h.CNINetwork, h.Marks, h.Kind, h.Hostname, h.OwnAliases, h.Ports, h.HTTPProbe}), owner: h.Owner,
 		names: slices.Concat([]string{h.Name}, h.Secondary, h.Services, h.Aliases),
 		port:  h.Port, unready: h.Unready, aaaa: h.AAAA,
 		secondary: uint16(len(h.Secondary)), services: uint16(len(h.Services)),
@@ -82,7 +82,7 @@ func (t hostTable) get(a netip.Addr) (h Host) {
 	g := p.group.Value()
 	h.Addr, h.Node, h.Network, h.Project, h.CNINetwork = a, g.node, g.network, g.project, g.cniNetwork
 	h.Marks, h.Ports, h.HTTPProbe = g.marks, g.ports, g.httpProbe
-	h.Kind, h.Hostname = g.kind, g.hostname
+	h.Kind, h.Hostname, h.OwnAliases = g.kind, g.hostname, g.ownAliases
 	h.Name, h.Owner, h.Port, h.Unready, h.AAAA = p.names[0], p.owner, p.port, p.unready, p.aaaa
 	services := 1 + int(p.secondary)
 	aliases := services + int(p.services)

@@ -37,9 +37,9 @@ func (z *Zone) aaaaOf(h Host, client netip.Addr) netip.Addr {
 	return z.ipv6.active().Addr(h.Addr)
 }
 
-// addrs6 returns the IPv6 addresses for a name, from both static records and containers. It selects the same containers as
-// an A query, and keeps the containers that have opted in to AAAA records. The caller has locked z.
-func (z *Zone) addrs6(full string, client netip.Addr) (list []netip.Addr) {
+// addrs6 returns the IPv6 addresses for a name, from both static records and containers. addrs is the answer to
+// an A query, of which it keeps the containers that have opted in to AAAA records. The caller has locked z.
+func (z *Zone) addrs6(full string, addrs []netip.Addr, client netip.Addr) (list []netip.Addr) {
 	records := z.records[full]
 	for _, r := range records {
 		if r.Addr.Is6() {
@@ -50,7 +50,7 @@ func (z *Zone) addrs6(full string, client netip.Addr) (list []netip.Addr) {
 		return list
 	}
 	var mapped []netip.Addr
-	for _, a := range z.addrs(full, client) {
+	for _, a := range addrs {
 		isStatic := slices.ContainsFunc(records, func(r Record) bool { return r.Addr == a })
 		if v6 := z.aaaaOf(z.hosts.get(a), client); v6.IsValid() && !isStatic {
 			mapped = append(mapped, v6)

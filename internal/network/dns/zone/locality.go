@@ -1,6 +1,7 @@
 package zone
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -34,6 +35,9 @@ func (z *Zone) locate() {
 	}
 	z.local = l
 }
+
+// self returns the ID of the node that serves the zone, or "" while it is unknown. The caller has locked z.
+func (z *Zone) self() ipam.NodeID { return cmp.Or(z.local.node.ID, z.containers.Node) }
 
 // clientNetwork returns the network whose names a client sees.
 func (z *Zone) clientNetwork(client netip.Addr) Network {

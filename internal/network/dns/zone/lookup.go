@@ -61,6 +61,7 @@ func (z *Zone) lookup(q dns.Question, client netip.Addr) Answer {
 	if expanded == "" {
 		return z.override(q, full, v)
 	}
+	v.namesNetwork = expanded == full
 	return z.find(q, expanded, v, client)
 }
 
@@ -68,8 +69,11 @@ func (z *Zone) lookup(q dns.Question, client netip.Addr) Answer {
 func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) Answer {
 	own := v.source
 	out := Answer{Ours: true}
-	if word, network, _ := strings.Cut(full, "."); !z.exists(full) && strings.Count(network, ".") == 1+strings.Count(Domain, ".") && z.records[word+"."+Domain] != nil {
-		full = word + "." + Domain // set for all networks
+	var buffer claimBuffer
+	_, name := cutPortPrefix(full)
+	m := z.meaningOf(name, &v, &buffer)
+	if record := z.recordInPlaceOf(full, m); record != "" {
+		full, m = record, Meaning{Reason: ReasonUnknown}
 	}
 	owner := q.Name // as it was asked for: some compare
 	for range maxAliases {
@@ -91,6 +95,7 @@ func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) Answ
 			out.Follow = full
 			return out
 		}
+		m = z.meaningOf(full, &v, &buffer)
 	}
 	if addrs, ok := z.nodeAddrs(full, client, own); ok {
 		out.RRs = append(out.RRs, addressRecords(owner, q.Qtype, addrs)...)
@@ -100,7 +105,7 @@ func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) Answ
 		out.Code = dns.RcodeNameError
 		return out
 	}
-	if !z.exists(full) {
+	if !z.existsFor(full, m) {
 		if len(out.RRs) > 0 {
 			return out // the alias itself lives
 		}
@@ -109,23 +114,51 @@ func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) Answ
 		}
 		return out
 	}
+	prefix, name := cutPortPrefix(full)
+	if (prefix != "") != (q.Qtype == dns.TypeSRV) && full != Domain {
+		return out
+	}
+	addrs, withheld := z.bestAddrs(name, m.Addrs())
 	switch q.Qtype {
 	case dns.TypeA, dns.TypeANY:
-		var addrs []netip.Addr
-		addrs, out.Withheld = z.bestAddrs(full, client)
+		out.Withheld = withheld
 		for _, a := range z.rotated(addrs) {
 			out.RRs = append(out.RRs, &dns.A{Hdr: header(owner, dns.TypeA), A: a.AsSlice()})
 		}
 	case dns.TypeAAAA:
-		out.RRs = append(out.RRs, addressRecords(owner, q.Qtype, z.addrs6(full, client))...)
+		out.RRs = append(out.RRs, addressRecords(owner, q.Qtype, z.addrs6(full, addrs, client))...)
 	case dns.TypeSRV:
-		z.addSRV(&out, owner, full, client)
+		z.addSRV(&out, owner, full, addrs, client)
 	case dns.TypeSOA:
 		if full == Domain {
 			out.RRs = append(out.RRs, Authority())
 		}
 	}
 	return out
+}
+
+// recordInPlaceOf returns the name of the record for all networks that answers a query for NAME.NETWORK, or "". Such a
+// record answers if the network lacks the name for the client, or if several owners have it. m is the name's meaning.
+func (z *Zone) recordInPlaceOf(full string, m Meaning) string {
+	word, network, _ := strings.Cut(full, ".")
+	isInNetwork := strings.Count(network, ".") == 1+strings.Count(Domain, ".")
+	if len(z.records) == 0 || !isInNetwork || z.records[word+"."+Domain] == nil {
+		return ""
+	}
+	isAmbiguous := m.Reason == ReasonAmbiguous && z.records[full] == nil
+	if z.existsFor(full, m) && !isAmbiguous {
+		return ""
+	}
+	return word + "." + Domain
+}
+
+// existsFor is like exists, for the client to which a name has the meaning m. Other namespaces' names do not exist.
+func (z *Zone) existsFor(full string, m Meaning) bool {
+	if m.Reason != ReasonOtherNamespace {
+		return z.exists(full)
+	}
+	_, name := cutPortPrefix(full)
+	return z.names.get(name).below > 0 // A record counts there too.
 }
 
 // exists reports whether a name is, or has others below it. So are the names of addresses
@@ -141,14 +174,9 @@ func (z *Zone) exists(full string) bool {
 	return ok
 }
 
-// addrs returns the addresses of a name's records and of its best replicas; see Rank.
-func (z *Zone) addrs(full string, client netip.Addr) []netip.Addr {
-	list, _ := z.bestAddrs(full, client)
-	return list
-}
-
-// bestAddrs is like addrs, and also reports whether a replica was withheld because of its readiness probe.
-func (z *Zone) bestAddrs(full string, client netip.Addr) (list []netip.Addr, anyWithheld bool) {
+// bestAddrs returns the addresses of a name's records, and those of the best of the given replicas; see Rank. It also
+// reports whether a replica was withheld because of its readiness probe.
+func (z *Zone) bestAddrs(full string, replicas []netip.Addr) (list []netip.Addr, anyWithheld bool) {
 	if h, ok := z.addrName(full); ok {
 		return []netip.Addr{h.Addr}, false
 	}
@@ -158,13 +186,11 @@ func (z *Zone) bestAddrs(full string, client netip.Addr) (list []netip.Addr, any
 		}
 	}
 	n := z.names.get(full)
-	all := slices.Concat(n.hosts, n.ready)
-	slices.SortFunc(all, netip.Addr.Compare)
 	best := RankDead
 	if len(list) > 0 { // a record counts as a preferred replica
 		best = RankPreferred
 	}
-	for _, a := range z.candidates(full, client, slices.Compact(all)) {
+	for _, a := range replicas {
 		h := z.hosts.get(a)
 		z.noteAsked(h.Node)
 		rank, withheld := z.rankAs(full, n, h)

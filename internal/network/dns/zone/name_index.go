@@ -80,6 +80,24 @@ func (x nameIndex) get(full string) name {
 	return name{}
 }
 
+// appendHosts appends the address of each container with a fully qualified name.
+func (x nameIndex) appendHosts(addrs []netip.Addr, full string) []netip.Addr {
+	n, host, single := x.find(full)
+	if single {
+		return append(addrs, netip.AddrFrom4(host))
+	}
+	if n == nil {
+		return addrs
+	}
+	addrs = append(addrs, n.ready...)
+	for _, a := range n.hosts {
+		if _, isListed := slices.BinarySearchFunc(n.ready, a, netip.Addr.Compare); !isListed {
+			addrs = append(addrs, a)
+		}
+	}
+	return addrs
+}
+
 // set replaces the entry for a fully qualified name. An empty entry deletes the name.
 func (x nameIndex) set(full string, n name) {
 	key, ok := strings.CutSuffix(full, "."+Domain)

@@ -4,8 +4,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/miekg/dns"
 
@@ -32,7 +30,7 @@ func twoNamespaces(more ...Host) *Zone {
 	})
 }
 
-func TestOwnNamespaceFirst(t *testing.T) {
+func TestNoNameLeadsIntoAnotherNamespace(t *testing.T) {
 	t.Parallel()
 	podman, _ := NewHost(ipam.Lease{
 		Addr: addr("172.20.0.12"), Node: nodeB, Owner: ipam.Owner{Kind: ipam.OwnerCNI, Namespace: "staging", ID: "pod"}, Subnet: ipam.SubnetKey{Network: "edge"},
@@ -46,21 +44,23 @@ func TestOwnNamespaceFirst(t *testing.T) {
 		podman, unready, hostIn("staging/queue2", "172.20.0.14", "queue", ""),
 	)
 	wantResolved(t, z, prodApp, dns.TypeA, map[string]string{
-		"db": prodDB, "db.edge.": prodDB, "nearest.db": prodDB, "cache": "172.20.0.6", "mail": "172.20.0.11", "redis2": "172.20.0.7", "queue": "",
+		"db": prodDB, "db.edge.": prodDB, "nearest.db": prodDB, "cache": "172.20.0.6", "queue": "",
+		"mail": "NXDOMAIN", "mail.edge.": "NXDOMAIN", "mail.edge.stellar.internal": "NXDOMAIN", "nearest.mail": "NXDOMAIN", "redis2": "NXDOMAIN",
 	})
 	wantResolved(t, z, prodApp, dns.TypeSRV, map[string]string{"_5432._tcp.db.": "172-20-0-4.edge." + Domain + ":5432"})
 	wantResolved(t, z, stagingApp, dns.TypeA, map[string]string{"db": stagingDB, "cache": "172.20.0.7"})
 	const mixedEngines = "172.20.0.10 172.20.0.12 172.20.0.8 172.20.0.9"
 	for client := range strings.FieldsSeq(mixedEngines) {
-		wantResolved(t, z, client, dns.TypeA, map[string]string{"cache": mixedEngines, "db": prodDB + " " + stagingDB})
+		wantResolved(t, z, client, dns.TypeA, map[string]string{"cache": mixedEngines, "db": "NXDOMAIN"})
 	}
-	wantAddrs(t, z, "172.16.0.1", "db.edge."+Domain, prodDB+" "+stagingDB) // The host is in no namespace.
+	wantAddrs(t, z, "172.16.0.1", "mail.edge."+Domain, "172.20.0.11") // The host is in no namespace.
+	wantAddrs(t, z, "172.16.0.1", "db.edge."+Domain, "")
 
 	z.Apply(Update{Plain: map[netip.Addr]bool{addr("172.20.0.99"): true}})
 	wantAddrs(t, z, "172.20.0.99", "cache.edge."+Domain, mixedEngines)
 }
 
-func TestProjectPrecedesNamespace(t *testing.T) {
+func TestProjectEndsAtItsNamespace(t *testing.T) {
 	t.Parallel()
 	const shopApp, shopDB, blogApp, blogDB = "172.20.0.6", "172.20.0.7", "172.20.0.9", "172.20.0.10"
 	z := twoNamespaces(
@@ -68,7 +68,7 @@ func TestProjectPrecedesNamespace(t *testing.T) {
 		hostIn("prod/blog-app-1", blogApp, "app", "blog"), hostIn("staging/blog-db-1", blogDB, "db", "blog"),
 	)
 	wantResolved(t, z, shopApp, dns.TypeA, map[string]string{"db": shopDB})
-	wantResolved(t, z, blogApp, dns.TypeA, map[string]string{"db": blogDB})
+	wantResolved(t, z, blogApp, dns.TypeA, map[string]string{"db": ""}) // Two owners of its namespace have the name.
 	z.Apply(Update{Gone: []netip.Addr{addr(shopDB)}})
 	wantResolved(t, z, shopApp, dns.TypeA, map[string]string{"db": ""})
 }
@@ -82,40 +82,4 @@ func TestNamespaceInLaterNetwork(t *testing.T) {
 	wantResolved(t, z, prodApp, dns.TypeA, map[string]string{"db": "172.20.1.4"})
 	z.Apply(Update{Gone: []netip.Addr{db.Addr}, Unattached: []Host{db}})
 	wantResolved(t, z, prodApp, dns.TypeA, map[string]string{"db": "NXDOMAIN"})
-}
-
-func TestNamespaceKeepsNameOfStoppedContainer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		z := twoNamespaces()
-		db := z.Host(addr(prodDB))
-		want := func(when, want string) {
-			t.Helper()
-			if got := resolveAs(z, prodApp, "db", dns.TypeA); got != want {
-				t.Errorf("%s: db is %q, want %q", when, got, want)
-			}
-		}
-		z.Apply(Update{Gone: []netip.Addr{db.Addr}, Unattached: []Host{db}})
-		time.Sleep(time.Hour)
-		want("stopped", "")
-		z.Apply(Update{Hosts: []Host{db}})
-		want("started again", prodDB)
-
-		z.Apply(Update{Gone: []netip.Addr{db.Addr}, Unattached: []Host{db}})
-		time.Sleep(time.Hour)
-		z.Apply(Update{Gone: []netip.Addr{db.Addr}})
-		time.Sleep(RemovalGrace - time.Second)
-		want("removed", "")
-		resent := NewZone()
-		resent.Apply(z.All())
-		z.Replace(resent)
-		want("removed, after a restart of the agent", "")
-		time.Sleep(2 * time.Second)
-		want("removed long ago", stagingDB)
-
-		time.Sleep(RemovalGrace)
-		z.Apply(Update{Gone: []netip.Addr{addr("172.20.0.99")}})
-		if x := z.namespaces; len(x.unattached)+len(x.stopped)+len(x.departed) > 0 {
-			t.Errorf("the zone still remembers %+v", x)
-		}
-	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/testx/dnstest"
 	"stellar.io/stellar/ipam"
 )
@@ -25,7 +26,7 @@ func zoneOfHosts(hosts ...Host) *Zone {
 	z := NewZone()
 	z.Apply(Update{Hosts: hosts, Current: new(true), Networks: []Network{
 		{Name: "default", Prefix: netip.MustParsePrefix("172.16.0.0/16")}, {Name: "dev", Prefix: netip.MustParsePrefix("172.17.0.0/16")},
-	}})
+	}, Local: &Local{Node: nodeA}})
 	return z
 }
 
@@ -44,9 +45,9 @@ func wantAddrs(t *testing.T, z *Zone, client, name, want string) {
 
 func TestOwnProjectFirst(t *testing.T) {
 	t.Parallel()
-	member := func(at, project, service string) Host {
-		name := project + "-" + service + "-1"
-		return leaseHost(at, name, ipam.Service{Name: service, Ready: true}, ipam.LeaseNames{Secondary: service, Project: project})
+	member := func(at, composeProject, service string) Host {
+		name := composeProject + "-" + service + "-1"
+		return leaseHost(at, name, ipam.Service{Name: service, Ready: true}, ipam.LeaseNames{Secondary: service, Project: composeProject})
 	}
 	const shopApp, shopDB, blogApp, blogDB, proxy = "172.16.0.2", "172.16.0.3", "172.16.0.4", "172.16.0.5", "172.16.0.6"
 	rest := []Host{member(shopApp, "shop", "app"), member(shopDB, "shop", "db"), member(blogApp, "blog", "app"), member(proxy, "edge", "proxy")}
@@ -54,7 +55,7 @@ func TestOwnProjectFirst(t *testing.T) {
 	for _, name := range []string{"db.", "db.default." + Domain, "db.stellar."} {
 		wantAddrs(t, z, shopApp, name, shopDB)
 		wantAddrs(t, z, blogApp, name, blogDB)
-		wantAddrs(t, z, proxy, name, shopDB+" "+blogDB)
+		wantAddrs(t, z, proxy, name, "")
 	}
 	wantAddrs(t, z, blogApp, "proxy.", proxy)
 	wantAddrs(t, z, blogApp, "shop-db-1.", shopDB)
@@ -65,19 +66,6 @@ func TestOwnProjectFirst(t *testing.T) {
 	wantAddrs(t, z, blogApp, "db.", "")
 	z.Replace(zoneOfHosts(rest...)) // the agent restarts
 	wantAddrs(t, z, blogApp, "db.", "")
-
-	// The project comes back without a db of its own.
-	z.Apply(Update{Gone: []netip.Addr{addr(blogApp)}})
-	z.Apply(Update{Hosts: []Host{member(blogApp, "blog", "app")}})
-	wantAddrs(t, z, blogApp, "db.", shopDB)
-
-	// Or with one that is stopped.
-	stopped := StoppedServices{}
-	stopped.Add(member(blogDB, "blog", "db"))
-	z.Apply(Update{Stopped: stopped})
-	wantAddrs(t, z, blogApp, "db.", "")
-	z.Apply(Update{Stopped: StoppedServices{}})
-	wantAddrs(t, z, blogApp, "db.", shopDB)
 }
 
 func TestAllNamesOfAHost(t *testing.T) {
@@ -126,6 +114,7 @@ func TestRemoteService(t *testing.T) {
 	var none ipam.LeaseNames
 	for networks, app := range map[string]string{"edge": "172.20.0.2", "edge,back": "172.20.0.2", "back,edge": "172.20.2.2"} {
 		z := zoneOfNetworks(memberHosts(2, "shop", "app", networks, none), memberHosts(3, "blog", "db", "edge,data", none))
+		z.Apply(Update{Splits: project.Splits{"shop": {nodeA, nodeB}}})
 		const foreign = "172.20.0.3"
 		z.Apply(Update{Placed: PlacedServices{"shop": {"db": true}}})
 		if got := resolveAs(z, app, "db", dns.TypeA); strings.Contains(got, foreign) {
@@ -136,6 +125,7 @@ func TestRemoteService(t *testing.T) {
 			wantAddrs(t, z, app, "db.data."+Domain, "172.20.3.3")
 		}
 		own := memberHosts(4, "shop", "db", "edge", none)
+		own[0].Node = nodeB
 		z.Apply(Update{Hosts: own})
 		wantAddrs(t, z, app, "db.", "172.20.0.4")
 		z.Apply(Update{Gone: []netip.Addr{own[0].Addr}, Placed: PlacedServices{}})

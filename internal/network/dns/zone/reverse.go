@@ -19,8 +19,13 @@ type nodeNetwork struct {
 // countOnDockerBridge adds to the count of the hosts in h's subnet that are in a managed Docker network, if h is one of
 // them. The caller has locked z.
 func (z *Zone) countOnDockerBridge(h Host, by int) {
-	if h.Kind == KindDockerBridge {
-		addCount(z.dockerBridges, nodeNetwork{h.Node, h.Network}, by)
+	if h.Kind != KindDockerBridge {
+		return
+	}
+	key := nodeNetwork{h.Node, h.Network}
+	z.dockerBridges[key] += by
+	if z.dockerBridges[key] == 0 {
+		delete(z.dockerBridges, key)
 	}
 }
 
@@ -32,7 +37,7 @@ func (z *Zone) mayGetHost(a netip.Addr) bool {
 		}
 	}
 	// This node's containers get their addresses before they start, and their hosts a moment afterwards.
-	return z.plain[a] || z.namespaces.unattached[a] != nil
+	return z.plain[a] || z.unattached.hosts.has(a)
 }
 
 // canLease reports whether a node can give an address of its subnet to a container. The gateway needs no case, because

@@ -63,14 +63,14 @@ func (s srvName) portOf(h *Host) uint16 {
 }
 
 // addSRV answers an SRV query with one record for each address of the name that has the port. The caller has locked z.
-func (z *Zone) addSRV(out *Answer, owner, full string, client netip.Addr) {
+func (z *Zone) addSRV(out *Answer, owner, full string, addrs []netip.Addr, client netip.Addr) {
 	srv, ok := parseSRVName(full)
 	if !ok {
 		return
 	}
 	number, err := strconv.ParseUint(srv.port, 10, 16)
 	isNumber := err == nil
-	for _, a := range z.rotated(z.addrs(srv.name, client)) {
+	for _, a := range z.rotated(addrs) {
 		h, port := z.hosts.get(a), uint16(number)
 		if !isNumber {
 			port = srv.portOf(&h)

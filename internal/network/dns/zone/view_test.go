@@ -36,7 +36,7 @@ func memberHosts(n byte, project, service, networks string, names ipam.LeaseName
 
 func zoneOfNetworks(hosts ...[]Host) *Zone {
 	u := Update{
-		Hosts: slices.Concat(hosts...), Current: new(true), Settings: &Settings{Listen: addr("172.16.0.1"), NamedGateway: addr("169.254.1.1")},
+		Hosts: slices.Concat(hosts...), Current: new(true), Settings: &Settings{Node: "alpha", Listen: addr("172.16.0.1"), NamedGateway: addr("169.254.1.1")},
 		Machines: []Machine{{ID: nodeA, Name: "alpha", At: netip.MustParseAddrPort("192.0.2.1:9640")}},
 		Networks: []Network{{Name: "default", Prefix: netip.MustParsePrefix("172.16.0.0/12")}},
 		Records:  []Record{{Name: "printer." + Domain, Addr: addr("192.0.2.9")}, {Name: "main." + Domain, Target: "db."}},
@@ -140,7 +140,7 @@ func TestOwnProjectInLaterNetwork(t *testing.T) {
 	const app = "172.20.0.2"
 	wantResolved(t, z, app, dns.TypeA, map[string]string{"db": "172.20.2.4", "db.local": "172.20.2.4", "blog-db-3": "172.20.0.3", "login.example.com": "172.20.0.5"})
 	wantResolved(t, z, "172.20.0.5", dns.TypeA, map[string]string{"db": "172.20.0.3"})
-	z.Apply(Update{Gone: []netip.Addr{own[0].Addr}})
+	z.Apply(Update{Gone: []netip.Addr{own[0].Addr}, Unattached: own})
 	wantResolved(t, z, app, dns.TypeA, map[string]string{"db": "NXDOMAIN", "db.local": "NXDOMAIN"})
 
 	elsewhere := memberHosts(5, "gate", "proxy", "edge", ipam.LeaseNames{Aliases: "login.example.com"})

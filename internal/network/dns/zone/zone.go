@@ -29,10 +29,8 @@ type Zone struct {
 	networks []Network
 	records  map[string][]Record // a list is replaced, never changed
 	names    nameIndex
-	projects map[string]*composeProject
 	local    locality
 	ipv6     IPv6
-	stopped  StoppedServices
 	placed   PlacedServices
 	origin   Origin
 	current  bool // what is new is heard of
@@ -40,8 +38,9 @@ type Zone struct {
 
 	containers    localIndex
 	splits        project.Splits
-	departedNames map[string]time.Time // by fully qualified name; see noteDeparture
-	namespaces    namespaceIndex
+	unattached    unattachedLeases
+	departed      heldNames           // see noteDeparture
+	nextSweep     time.Time           // of departed
 	dockerBridges map[nodeNetwork]int // see countOnDockerBridge
 
 	plain     map[netip.Addr]bool // see Update.Plain; only true entries
@@ -53,9 +52,10 @@ func NewZone() *Zone {
 	hosts := hostTable{}
 	return &Zone{
 		hosts: hosts, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
-		names: newNameIndex(hosts), projects: map[string]*composeProject{}, plain: map[netip.Addr]bool{},
-		namespaces: newNamespaceIndex(), dockerBridges: map[nodeNetwork]int{},
-		liveness: liveness{demand: make(chan struct{}, 1)},
+		names: newNameIndex(hosts), plain: map[netip.Addr]bool{},
+		unattached: unattachedLeases{hosts: hostTable{}, names: heldNames{}}, departed: heldNames{},
+		dockerBridges: map[nodeNetwork]int{},
+		liveness:      liveness{demand: make(chan struct{}, 1)},
 	}
 }
 
@@ -77,8 +77,6 @@ type Update struct {
 	ChangedRecords map[string][]Record `json:"changedRecords,omitempty"`
 	// IPv6 is absent from the zones of earlier releases; null: as before.
 	IPv6 *IPv6 `json:"ipv6,omitempty"`
-	// Stopped is all of them; null: as before.
-	Stopped StoppedServices `json:"stopped,omitzero"`
 	// Placed is absent from the zones of earlier releases; null: as before.
 	Placed PlacedServices `json:"placed,omitzero"`
 	// Splits and Local are absent from the zones of earlier releases; null: as before, even in a whole zone, because a
@@ -89,7 +87,7 @@ type Update struct {
 	// container's first query need not wait for its host. It is not saved.
 	Plain map[netip.Addr]bool `json:"plain,omitempty"`
 	// Unattached has the containers that hold a lease but do not run. An item lasts until its address is in Hosts or
-	// Gone of a later update. It is not saved, and earlier releases ignore it.
+	// Gone of a later update.
 	Unattached []Host `json:"unattached,omitempty"`
 	// Current says whether what is new will be told. It is kept until the next word.
 	Current *bool  `json:"current,omitempty"`
@@ -112,15 +110,13 @@ func (z *Zone) Apply(u Update) {
 	if u.Settings != nil || u.Networks != nil || u.Machines != nil {
 		z.locate()
 	}
-	for _, a := range u.Gone {
-		z.setHost(Host{Addr: a})
+	if u.Placed != nil {
+		z.placed = u.Placed
 	}
-	for _, h := range u.Hosts {
-		z.setHost(h)
+	if u.Splits != nil {
+		z.splits = u.Splits
 	}
-	for _, h := range u.Unattached {
-		z.namespaces.addUnattached(h)
-	}
+	z.setLeases(u)
 	if u.Records != nil {
 		z.setRecords(u.Records)
 	}
@@ -133,32 +129,46 @@ func (z *Zone) Apply(u Update) {
 	}
 	z.setPlain(u.Plain)
 	z.origin.merge(u.Origin)
-	if u.Stopped != nil {
-		z.stopped = u.Stopped
-	}
-	if u.Placed != nil {
-		z.setPlaced(u.Placed)
-	}
-	if u.Splits != nil {
-		z.splits = u.Splits
-	}
 	if u.Local != nil {
 		z.setLocal(*u.Local)
 	}
 	if u.Current != nil {
 		z.current = *u.Current
 	}
+	z.forgetDeparted()
 }
 
-// Replace makes z what other is, and keeps what z alone knows: the liveness of machines.
+// setLeases applies the changes of running and stopped containers.
+func (z *Zone) setLeases(u Update) {
+	var former []Host
+	set := func(h Host) {
+		if old := z.leaseAt(h.Addr); old.Name != "" {
+			former = append(former, old)
+		}
+		z.setUnattached(Host{Addr: h.Addr})
+		z.setHost(h)
+	}
+	for _, a := range u.Gone {
+		set(Host{Addr: a})
+	}
+	for _, h := range u.Hosts {
+		set(h)
+	}
+	for _, h := range u.Unattached {
+		z.setUnattached(h)
+	}
+	for _, old := range former {
+		z.noteLostLease(old)
+	}
+}
+
+// Replace makes z what other is, and keeps what z alone knows: the liveness of machines, and the removed containers.
 func (z *Zone) Replace(other *Zone) {
-	other.InheritServices(z)
 	z.mu.Lock()
 	defer z.mu.Unlock()
+	former := []hostTable{z.hosts, z.unattached.hosts}
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
-	other.namespaces.departed = z.namespaces.departed
-	z.projects, z.namespaces, z.dockerBridges = other.projects, other.namespaces, other.dockerBridges
-	z.setPlaced(other.placed)
+	z.unattached, z.placed, z.dockerBridges = other.unattached, other.placed, other.dockerBridges
 	if other.splits != nil {
 		z.splits = other.splits
 	}
@@ -166,7 +176,7 @@ func (z *Zone) Replace(other *Zone) {
 		z.setLocal(other.containers.Local)
 	}
 	z.newcomers.forgetAll()
-	z.stopped, z.plain, z.ipv6 = other.stopped, other.plain, other.ipv6
+	z.plain, z.ipv6 = other.plain, other.ipv6
 	z.current, z.origin = other.current, other.origin
 	if other.local.settings.Listen.IsValid() {
 		z.local.settings = other.local.settings
@@ -174,6 +184,11 @@ func (z *Zone) Replace(other *Zone) {
 	z.locate()
 	z.resetAsked()
 	z.hostsChanged()
+	for _, leases := range former {
+		for a := range leases {
+			z.noteLostLease(leases.get(netip.AddrFrom4(a)))
+		}
+	}
 }
 
 func (z *Zone) setNetworks(all []Network) {
@@ -228,6 +243,13 @@ func machineName(n string) string { return n + "." + machines + "." + Domain }
 
 func HostName(n, network string) string { return n + "." + network + "." + Domain }
 
+// splitHostName is the inverse of HostName.
+func splitHostName(full string) (short, network string) {
+	name := strings.TrimSuffix(full, "."+Domain)
+	dot := strings.LastIndexByte(name, '.')
+	return name[:max(dot, 0)], name[dot+1:]
+}
+
 // setHost makes a host known by its names, or unknown if it has none.
 func (z *Zone) setHost(h Host) {
 	if !h.Addr.Is4() { // no lease has such an address
@@ -235,9 +257,7 @@ func (z *Zone) setHost(h Host) {
 	}
 	z.hostsChanged()
 	z.newcomers.forget(h.Addr)
-	z.joinProject(h) // first, so that a change of its only host does not end a project
 	old := z.hosts.get(h.Addr)
-	z.namespaces.replace(old, h)
 	if old.Name != "" {
 		z.countOnDockerBridge(old, -1)
 		for _, s := range old.ownNames() {
@@ -247,9 +267,6 @@ func (z *Zone) setHost(h Host) {
 			z.put(HostName(s, old.Network), func(n *name) { n.ready = without(n.ready, h.Addr) })
 		}
 		delete(z.hosts, h.Addr.As4())
-		z.leaveProject(old)
-		z.noteDeparture(old)
-		defer z.forgetRemoved(old) // The new host, which is added below, may have the same services.
 	}
 	if h.Name == "" {
 		return

@@ -72,7 +72,7 @@ func TestAnswers(t *testing.T) {
 		{"db.", "AAAA", 0, ""},
 		{"a.b_c.default.stellar.internal.", "A", 0, "172.16.0.6"},
 		{"b_c.default.stellar.internal.", "A", 0, ""}, // something is below it
-		{"twin.default.stellar.internal.", "A", 0, "172.16.0.5 172.16.4.5"},
+		{"twin.default.stellar.internal.", "A", 0, ""},
 		{"web.default.stellar.internal.", "A", 0, "172.16.0.3 172.16.4.3"},
 		{"web-3.default.stellar.internal.", "A", 0, "172.16.4.4"}, // by its own name also while unready
 		{"_80._tcp.web.default.stellar.internal.", "SRV", 0, "172-16-0-3.default.stellar.internal.:80 172-16-4-3.default.stellar.internal.:80"},
