@@ -328,3 +328,22 @@ func TestServiceRemovalVoidsRecordPin(t *testing.T) {
 	c.sync(worker)
 	c.want("after the fix", owner, "")
 }
+
+// `stellar trace` and `stellar ping` must follow a pinned override as DNS does.
+func TestDiagnosisFollowsPin(t *testing.T) {
+	t.Parallel()
+	c := newPinCluster(t)
+	shop := c.run(shopWeb)
+	c.mustSet(site, "web")
+	want := func(when, destination string) {
+		t.Helper()
+		if got := zone.OverrideTarget(c.state, site); got != destination {
+			t.Errorf("%s, the record leads to %s, want %s", when, got, destination)
+		}
+	}
+	want("without a namesake", "web.proxy.stellar.internal")
+	c.run(blogWeb)
+	want("beside a namesake", shop.Addr.String())
+	c.stop(shop)
+	want("while only the namesake runs", site)
+}

@@ -104,6 +104,9 @@ func (c *churn) change() {
 	case n < 68:
 		key, value := pick(c, "*.example.com", "db.example.com", "db.prod"), pick(c, "192.0.2.7", "db")
 		c.try(pick[ipam.Command](c, ipam.SetOverride{Name: key, Value: value}, ipam.Set{Key: ipam.SettingName + key, Value: value}, ipam.Set{Key: ipam.SettingName + key}))
+	case n < 70:
+		pin := ipam.NameOwner{Node: "alpha", Name: c.label(), Namespace: ipam.DefaultNamespace}
+		c.try(ipam.PinRecord{Name: pick(c, "*.example.com", "db.example.com", "db.prod"), Target: "db", To: pin, Chosen: true})
 	case n < 80:
 		value := pick(c, "", "", "192.0.2.7", "192.0.2.8 2001:db8::8 192.0.2.8", c.label(), "not an address")
 		key := c.label() + pick(c, "", ".default", ".prod")

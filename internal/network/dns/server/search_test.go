@@ -93,7 +93,7 @@ func TestDottedNamesWithoutSearchList(t *testing.T) {
 		{app, "db.dev.", dns.TypeA, "NOERROR 127.0.1.2"},
 		{app, "db.dev.", dns.TypeAAAA, "NOERROR "}, // musl fails if either query gets NXDOMAIN.
 		{app, "nearest.db.dev.", dns.TypeA, "NOERROR 127.0.1.2"},
-		{app, "_5432._tcp.db.dev.", dns.TypeSRV, "NOERROR 127-0-1-2.dev." + zone.Domain + ":5432"},
+		{app, "_5432._tcp.db.dev.", dns.TypeSRV, "NOERROR db.dev." + zone.Domain + ":5432"},
 		{app, "mail.example.test.", dns.TypeA, "NOERROR 127.0.0.4"},
 		{app, "docs.dev.", dns.TypeA, "NOERROR 192.0.2.77 web.dev.example."},
 		{app, "web.dev.", dns.TypeA, "NOERROR 192.0.2.77"}, // The public name wins.

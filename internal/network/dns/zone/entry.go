@@ -29,6 +29,8 @@ type Entry struct {
 	Namespace string `json:"namespace,omitempty"`
 	// Shared is true if this host name resolves to several containers.
 	Shared bool `json:"shared,omitempty"`
+	// PinnedTo describes the owner to which a record is pinned.
+	PinnedTo string `json:"pinnedTo,omitempty"`
 	// Override is true if Name is a public name, for which clients get this record.
 	Override bool `json:"override,omitempty"`
 }
@@ -49,7 +51,7 @@ func (z *Zone) Entries() []Entry {
 		out = z.appendHostEntries(out, full, n)
 		for _, r := range z.records[full] {
 			if !IsWildcard(full) {
-				out = append(out, r.entry(shown))
+				out = append(out, z.recordEntry(r, shown))
 			}
 			if r.Override {
 				out = append(out, z.overrideEntry(r))
@@ -130,8 +132,18 @@ func (z *Zone) omittedState(full string, n name, h Host, m Meaning) string {
 	}
 }
 
-func (r Record) entry(full string) Entry {
-	return Entry{Name: full, Type: r.Type(), Value: r.Value(), Source: "record", State: answered}
+// recordEntry returns the entry of a record under one of its names. The caller has locked z.
+func (z *Zone) recordEntry(r Record, name string) Entry {
+	e := Entry{Name: name, Type: r.Type(), Value: r.Value(), Source: "record", State: answered}
+	if !r.isPinned() {
+		return e
+	}
+	e.PinnedTo = r.Pin.String()
+	if !z.pinnedRuns(&r) {
+		e.State, e.Problem = StateNoTarget, "the record "+r.PublicName()+" has no address, because it is pinned to "+e.PinnedTo
+		e.Fix = "`stellar check` prints the command that pins the record anew"
+	}
+	return e
 }
 
 // Type returns "A", "AAAA" or "CNAME".

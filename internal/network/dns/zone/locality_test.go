@@ -165,7 +165,7 @@ func TestNearest(t *testing.T) {
 
 	z.Apply(Update{Hosts: []Host{replica("172.16.8.2", "home", true)}, Gone: []netip.Addr{addr("172.16.8.3")}})
 	want(full, dns.TypeA, "172.16.12.4")
-	if a := want("_http._tcp."+full, dns.TypeSRV, "172-16-12-4.default."+Domain+":80"); dnstest.Values(a.Extra) != "172.16.12.4" {
+	if a := want("_http._tcp."+full, dns.TypeSRV, "web-4.default."+Domain+":80"); dnstest.Values(a.Extra) != "172.16.12.4" {
 		t.Errorf("additional records: %v", a.Extra)
 	}
 	z.SetPeers(monitor.Snapshot{"attic": {State: monitor.Dead}})

@@ -77,14 +77,18 @@ func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) Answ
 	}
 	owner := q.Name // as it was asked for: some compare
 	for range maxAliases {
-		var alias string
-		for _, r := range z.records[full] {
-			if r.Target != "" {
-				alias = r.Target
-			}
-		}
-		if alias == "" {
+		records := z.records[full]
+		i := slices.IndexFunc(records, func(r Record) bool { return r.Target != "" })
+		if i < 0 {
 			break
+		}
+		alias := records[i].Target
+		if records[i].isPinned() {
+			target := z.findPinned(&records[i], &v)
+			if alias = z.pinnedAlias(target, &v); alias == "" {
+				z.addPinned(&out, owner, q.Qtype, target, client)
+				return out
+			}
 		}
 		out.RRs = append(out.RRs, &dns.CNAME{Hdr: header(owner, dns.TypeCNAME), Target: alias})
 		if q.Qtype == dns.TypeCNAME {
@@ -128,7 +132,7 @@ func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) Answ
 	case dns.TypeAAAA:
 		out.RRs = append(out.RRs, addressRecords(owner, q.Qtype, z.addrs6(full, addrs, client))...)
 	case dns.TypeSRV:
-		z.addSRV(&out, owner, full, addrs, client)
+		z.addSRV(&out, owner, full, addrs, &v)
 	case dns.TypeSOA:
 		if full == Domain {
 			out.RRs = append(out.RRs, Authority())
@@ -210,14 +214,11 @@ func (z *Zone) bestAddrs(full string, replicas []netip.Addr) (list []netip.Addr,
 func AddrLabel(a netip.Addr) string { return strings.ReplaceAll(a.String(), ".", "-") }
 
 // addrName finds the host of a name like 172-16-0-2.default.stellar.internal, which is one
-// container's alone: the targets of SRV are called so.
+// container's alone. An SRV record has such a target if the container's own name is shared.
 func (z *Zone) addrName(full string) (Host, bool) {
 	label, rest, _ := strings.Cut(full, ".")
-	if strings.Count(label, "-") != 3 {
-		return Host{}, false
-	}
-	a, err := netip.ParseAddr(strings.ReplaceAll(label, "-", "."))
-	if err != nil {
+	a, isAddr := parseAddrLabel(label)
+	if !isAddr {
 		return Host{}, false
 	}
 	h, ok := z.hosts.get(a), z.hosts.has(a)

@@ -47,7 +47,7 @@ func TestNoNameLeadsIntoAnotherNamespace(t *testing.T) {
 		"db": prodDB, "db.edge.": prodDB, "nearest.db": prodDB, "cache": "172.20.0.6", "queue": "",
 		"mail": "NXDOMAIN", "mail.edge.": "NXDOMAIN", "mail.edge.stellar.internal": "NXDOMAIN", "nearest.mail": "NXDOMAIN", "redis2": "NXDOMAIN",
 	})
-	wantResolved(t, z, prodApp, dns.TypeSRV, map[string]string{"_5432._tcp.db.": "172-20-0-4.edge." + Domain + ":5432"})
+	wantResolved(t, z, prodApp, dns.TypeSRV, map[string]string{"_5432._tcp.db.": "db.edge." + Domain + ":5432"})
 	wantResolved(t, z, stagingApp, dns.TypeA, map[string]string{"db": stagingDB, "cache": "172.20.0.7"})
 	const mixedEngines = "172.20.0.10 172.20.0.12 172.20.0.8 172.20.0.9"
 	for client := range strings.FieldsSeq(mixedEngines) {

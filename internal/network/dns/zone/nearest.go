@@ -47,12 +47,13 @@ func (z *Zone) nearest(q dns.Question, client netip.Addr) (Answer, bool) {
 			h.Name = asked
 		}
 	}
-	first := slices.IndexFunc(a.RRs, func(rr dns.RR) bool { return z.addrOf(rr).IsValid() }) // Skip the CNAME records.
+	addrOf := z.containerOf(a.Extra)
+	first := slices.IndexFunc(a.RRs, func(rr dns.RR) bool { return addrOf(rr).IsValid() }) // Skip the CNAME records.
 	if first < 0 {
 		return a, a.Ours
 	}
-	a.RRs = append(a.RRs[:first], z.keepNearest(a.RRs[first:])...)
-	least := z.distanceOf(z.addrOf(a.RRs[first]))
+	a.RRs = append(a.RRs[:first], z.keepNearest(a.RRs[first:], addrOf)...)
+	least := z.distanceOf(addrOf(a.RRs[first]))
 	a.Extra = slices.DeleteFunc(a.Extra, func(rr dns.RR) bool { return z.distanceOf(z.addrOf(rr)) > least })
 	return a, true
 }
@@ -72,14 +73,14 @@ func cutNearest(name string) (string, bool) {
 }
 
 // keepNearest filters A, AAAA or SRV records down to the closest replicas, and rotates the result on each call.
-func (z *Zone) keepNearest(rrs []dns.RR) []dns.RR {
+func (z *Zone) keepNearest(rrs []dns.RR, addrOf func(dns.RR) netip.Addr) []dns.RR {
 	least := remote
 	for _, rr := range rrs {
-		least = min(least, z.distanceOf(z.addrOf(rr)))
+		least = min(least, z.distanceOf(addrOf(rr)))
 	}
-	rrs = slices.DeleteFunc(rrs, func(rr dns.RR) bool { return z.distanceOf(z.addrOf(rr)) > least })
+	rrs = slices.DeleteFunc(rrs, func(rr dns.RR) bool { return z.distanceOf(addrOf(rr)) > least })
 	// Sort and rotate again, because filtering an already rotated list would put the same replica first most of the time.
-	slices.SortFunc(rrs, func(a, b dns.RR) int { return z.addrOf(a).Compare(z.addrOf(b)) })
+	slices.SortFunc(rrs, func(a, b dns.RR) int { return addrOf(a).Compare(addrOf(b)) })
 	turn := &z.nearestTurn
 	if rrs[0].Header().Rrtype == dns.TypeAAAA {
 		turn = &z.nearestTurn6
@@ -101,7 +102,22 @@ func (z *Zone) distanceOf(a netip.Addr) distance {
 	return remote
 }
 
-// addrOf returns the IPv4 address of the container behind an A, AAAA or SRV record. For other records it returns the zero address.
+// containerOf returns a function that is like addrOf, and also knows the SRV records whose targets have the given
+// additional records.
+func (z *Zone) containerOf(additional []dns.RR) func(dns.RR) netip.Addr {
+	targets := make(map[string]netip.Addr, len(additional))
+	for _, rr := range additional {
+		targets[rr.Header().Name] = z.addrOf(rr)
+	}
+	return func(rr dns.RR) netip.Addr {
+		if srv, ok := rr.(*dns.SRV); ok {
+			return targets[srv.Target]
+		}
+		return z.addrOf(rr)
+	}
+}
+
+// addrOf returns the IPv4 address of the container behind an A or AAAA record. For other records it returns the zero address.
 func (z *Zone) addrOf(rr dns.RR) (a netip.Addr) {
 	switch r := rr.(type) {
 	case *dns.A:
@@ -109,9 +125,6 @@ func (z *Zone) addrOf(rr dns.RR) (a netip.Addr) {
 	case *dns.AAAA:
 		v6, _ := netip.AddrFromSlice(r.AAAA)
 		a, _ = z.ipv6.active().IPv4(v6)
-	case *dns.SRV:
-		h, _ := z.addrName(r.Target)
-		a = h.Addr
 	}
 	return a
 }

@@ -91,6 +91,8 @@ func (z *Zone) override(q dns.Question, name string, v view) Answer {
 	out := Answer{Ours: true, Override: true}
 	switch target := records[0].Target; {
 	case isServiceBinding:
+	case records[0].isPinned():
+		z.addPinned(&out, q.Name, q.Qtype, z.findPinned(&records[0], &v), v.client)
 	case target != "":
 		out.RRs, out.Follow = []dns.RR{&dns.CNAME{Hdr: header(q.Name, dns.TypeCNAME), Target: target}}, target
 	default:
@@ -122,7 +124,7 @@ func (z *Zone) flatten(q dns.Question, a Answer) Answer {
 	return out
 }
 
-// The values of Entry.State for an override that gives no address.
+// The values of Entry.State for a record that gives no address.
 const (
 	StateNoTarget    = "target is not running"
 	StateNetworkName = "last label names a network"
@@ -130,7 +132,7 @@ const (
 
 // overrideEntry returns the entry for an override's public name. The caller has locked z.
 func (z *Zone) overrideEntry(r Record) Entry {
-	e := r.entry(r.PublicName())
+	e := z.recordEntry(r, r.PublicName())
 	e.Override = true
 	switch {
 	case !z.isPublic(e.Name):

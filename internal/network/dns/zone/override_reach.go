@@ -19,6 +19,9 @@ func (z *Zone) appliesTo(records []Record, v view) bool {
 		if target == "" {
 			return slices.ContainsFunc(records, func(r Record) bool { return z.reachesAddr(r.Addr, v) })
 		}
+		if records[0].isPinned() {
+			return z.reachesPinned(&records[0], &v)
+		}
 		next, reached := z.followTarget(target, v)
 		if len(next) == 0 {
 			return reached

@@ -1,6 +1,7 @@
 package zone
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -63,6 +64,9 @@ func isReachedFromDefault(s *ipam.State, network string) bool {
 
 // OverrideTarget returns the first address or the target of the override that covers a typed name. It follows a target
 // that another override covers. If no override covers the name, it returns the name unchanged.
+//
+// If the name of a pinned target could lead elsewhere, the result is the address of one of the pinned owner's containers.
+// While none of them runs, the result is the override's own name.
 func OverrideTarget(s *ipam.State, typed string) string {
 	recordsAt := func(full string) []Record { return RecordsNamed(s, strings.TrimSuffix(full, "."+Domain)) }
 	for range maxAliases {
@@ -70,7 +74,28 @@ func OverrideTarget(s *ipam.State, typed string) string {
 		if records == nil || !IsPublic(s, typed) {
 			break
 		}
+		if records[0].isPinned() {
+			return cmp.Or(pinnedDestination(s, records[0]), typed)
+		}
 		typed = records[0].Value()
 	}
 	return typed
+}
+
+// pinnedDestination returns a name or an address that leads every client to the owner of a pinned record, or "".
+func pinnedDestination(s *ipam.State, r Record) string {
+	target := Targets(s, r.Value())[r.Value()]
+	if target == nil || r.PinVoid {
+		return ""
+	}
+	owners, pin := OwnersOf(s), s.RecordPin(r.PublicName()).Owner
+	all := slices.Concat(target.Running, target.Stopped)
+	isOnlyOwner := len(owners.HostsOf(pin, all)) == len(all)
+	if isOnlyOwner && pin.Namespace == ipam.DefaultNamespace {
+		return r.Value()
+	}
+	if running := owners.HostsOf(pin, target.Running); running != nil {
+		return running[0].Addr.String()
+	}
+	return ""
 }

@@ -2,6 +2,7 @@ package zone
 
 import (
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -63,7 +64,7 @@ func (s srvName) portOf(h *Host) uint16 {
 }
 
 // addSRV answers an SRV query with one record for each address of the name that has the port. The caller has locked z.
-func (z *Zone) addSRV(out *Answer, owner, full string, addrs []netip.Addr, client netip.Addr) {
+func (z *Zone) addSRV(out *Answer, owner, full string, addrs []netip.Addr, v *view) {
 	srv, ok := parseSRVName(full)
 	if !ok {
 		return
@@ -78,9 +79,21 @@ func (z *Zone) addSRV(out *Answer, owner, full string, addrs []netip.Addr, clien
 		if h.Name == "" || port == 0 {
 			continue
 		}
-		target := HostName(AddrLabel(a), h.Network)
+		target := z.srvTarget(&h, v)
 		out.RRs = append(out.RRs, &dns.SRV{Hdr: header(owner, dns.TypeSRV), Weight: 1, Port: port, Target: target})
 		out.Extra = append(out.Extra, &dns.A{Hdr: header(target, dns.TypeA), A: a.AsSlice()})
-		out.Extra = append(out.Extra, addressRecords(target, dns.TypeAAAA, []netip.Addr{z.aaaaOf(h, client)})...)
+		out.Extra = append(out.Extra, addressRecords(target, dns.TypeAAAA, []netip.Addr{z.aaaaOf(h, v.client)})...)
 	}
+}
+
+// srvTarget returns the name by which an SRV record leads to a container. Clients such as etcd store that name and pass it
+// to their peers. So it is the container's own name, which outlasts its address, unless another container of its namespace
+// has that name too, or the name means something else to the client. The caller has locked z.
+func (z *Zone) srvTarget(h *Host, v *view) string {
+	own := HostName(h.Name, h.Network)
+	isNamesake := func(a netip.Addr) bool { return a != h.Addr && z.hosts.get(a).Namespace() == h.Namespace() }
+	if slices.ContainsFunc(z.hostAddrs(own), isNamesake) || !z.meansExactly(own, []netip.Addr{h.Addr}, v) {
+		return HostName(AddrLabel(h.Addr), h.Network)
+	}
+	return own
 }

@@ -24,21 +24,21 @@ func TestSRVAnswersOnlyDeclaredNames(t *testing.T) {
 	t.Parallel()
 	z := clustered()
 	for name, want := range map[string]string{
-		"_etcd-server._tcp.peers":     "172-16-0-21:2380 172-16-0-22:12380",
-		"_ETCD-Server._TCP.peers":     "172-16-0-21:2380 172-16-0-22:12380",
-		"_etcd-server._tcp.etcd":      "172-16-0-21:2380",
-		"_etcd-server._tcp.etcd2":     "172-16-0-22:12380",
+		"_etcd-server._tcp.peers":     "etcd1:2380 etcd2:12380",
+		"_ETCD-Server._TCP.peers":     "etcd1:2380 etcd2:12380",
+		"_etcd-server._tcp.etcd":      "etcd1:2380",
+		"_etcd-server._tcp.etcd2":     "etcd2:12380",
 		"_etcd-server._udp.peers":     "",
 		"_etcd-server-ssl._tcp.peers": "",
-		"_gossip._udp.peers":          "172-16-0-21:7946",
-		"_gossip._udp.nearest.peers":  "172-16-0-21:7946",
+		"_gossip._udp.peers":          "etcd1:7946",
+		"_gossip._udp.nearest.peers":  "etcd1:7946",
 		"_gossip._tcp.peers":          "",
-		"_53._udp.etcd":               "172-16-0-21:53",
-		"_53._tcp.etcd":               "172-16-0-21:53",
+		"_53._udp.etcd":               "etcd1:53",
+		"_53._tcp.etcd":               "etcd1:53",
 		"_70000._tcp.etcd":            "",
-		"_http._tcp.etcd":             "172-16-0-21:2379",
+		"_http._tcp.etcd":             "etcd1:2379",
 		"_http._udp.etcd":             "",
-		"_http._tcp.site":             "172-16-0-23:80",
+		"_http._tcp.site":             "site:80",
 		"_udp.peers":                  "",
 	} {
 		for _, full := range []string{name + "." + Domain, HostName(name, "default")} {
@@ -57,5 +57,32 @@ func TestSRVAnswersOnlyDeclaredNames(t *testing.T) {
 	}
 	if a := z.Resolve(dns.Question{Name: "_sip._udp.example.com.", Qtype: dns.TypeSRV}, addr("172.16.0.21")); a.Ours {
 		t.Errorf("a public SRV name is answered: %+v", a)
+	}
+}
+
+// A client must be able to resolve each target to the container for which that target stands.
+func TestSRVTargetLeadsToItsContainer(t *testing.T) {
+	t.Parallel()
+	const member, byAddress = "172.20.0.9", "172-20-0-9"
+	twin, linking := hostIn("prod/etcd1", "172.20.0.10", "", ""), hostIn("prod/app", prodApp, "", "")
+	twin.Node, linking.Links = nodeB, map[string]string{"etcd1": "db"}
+	for name, tt := range map[string]struct {
+		change Update
+		want   string
+	}{
+		"a name of its own":               {Update{}, "etcd1"},
+		"a namesake in another namespace": {Update{Hosts: []Host{hostIn("staging/etcd1", "172.20.0.10", "", "")}}, "etcd1"},
+		"a namesake on another machine":   {Update{Hosts: []Host{twin}}, byAddress},
+		"a link of the client":            {Update{Hosts: []Host{linking}}, byAddress},
+		"a record":                        {Update{Records: []Record{{Name: "etcd1.edge." + Domain, Addr: addr("192.0.2.7")}}}, byAddress},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			z := twoNamespaces(hostIn("prod/etcd1", member, "etcd", ""))
+			z.Apply(tt.change)
+			target := HostName(tt.want, "edge")
+			wantResolved(t, z, prodApp, dns.TypeSRV, map[string]string{"_2380._tcp.etcd.": target + ":2380", "_2380._tcp.nearest.etcd.": target + ":2380"})
+			wantResolved(t, z, prodApp, dns.TypeA, map[string]string{strings.TrimSuffix(target, "."): member})
+		})
 	}
 }

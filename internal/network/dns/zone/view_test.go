@@ -110,7 +110,7 @@ func TestSeveralNetworks(t *testing.T) {
 			"store": "NXDOMAIN", "secret": "NXDOMAIN", "secret.other.": "NXDOMAIN", "nearest": "NXDOMAIN", "example.com": "forwarded",
 			"db.front.stellar.internal": "NXDOMAIN", "web.back.stellar.internal": "NXDOMAIN",
 		})
-		target := "172-20-2-4.back." + Domain + ":80"
+		target := "shop-db-4.back." + Domain + ":80"
 		wantResolved(t, z, source, dns.TypeSRV, map[string]string{"_http._tcp.db.": target, "_http._tcp.nearest.db.": target})
 		wantResolved(t, z, source, dns.TypePTR, map[string]string{
 			"4.2.20.172.in-addr.arpa": "shop-db-4.back." + Domain, "8.3.20.172.in-addr.arpa": "lake-store-8.data." + Domain, "9.4.20.172.in-addr.arpa": "NXDOMAIN",
@@ -165,7 +165,7 @@ func TestLinks(t *testing.T) {
 		"database": db, "web": db, "db": web, "sql.example.com": db, "cache": "NXDOMAIN", "lake": "172.20.3.8", "paper": "192.0.2.9", "host": db,
 		"database.stellar.internal": db, "host.stellar.internal": "169.254.1.1",
 	})
-	wantResolved(t, z, "172.20.1.2", dns.TypeSRV, map[string]string{"_5432._tcp.database.": "172-20-2-4.back." + Domain + ":5432"})
+	wantResolved(t, z, "172.20.1.2", dns.TypeSRV, map[string]string{"_5432._tcp.database.": "shop-db-4.back." + Domain + ":5432"})
 	wantAddrs(t, z, "172.20.2.2", "database.", db)
 	wantResolved(t, z, web, dns.TypeA, map[string]string{"database": "NXDOMAIN", "web": web, "sql.example.com": "forwarded"})
 }

@@ -75,8 +75,8 @@ func TestAnswers(t *testing.T) {
 		{"twin.default.stellar.internal.", "A", 0, ""},
 		{"web.default.stellar.internal.", "A", 0, "172.16.0.3 172.16.4.3"},
 		{"web-3.default.stellar.internal.", "A", 0, "172.16.4.4"}, // by its own name also while unready
-		{"_80._tcp.web.default.stellar.internal.", "SRV", 0, "172-16-0-3.default.stellar.internal.:80 172-16-4-3.default.stellar.internal.:80"},
-		{"_http._tcp.web.default.stellar.internal.", "SRV", 0, "172-16-0-3.default.stellar.internal.:8080 172-16-4-3.default.stellar.internal.:8081"},
+		{"_80._tcp.web.default.stellar.internal.", "SRV", 0, "web-1.default.stellar.internal.:80 web-2.default.stellar.internal.:80"},
+		{"_http._tcp.web.default.stellar.internal.", "SRV", 0, "web-1.default.stellar.internal.:8080 web-2.default.stellar.internal.:8081"},
 		{"_http._tcp.db.default.stellar.internal.", "SRV", 0, ""}, // it has named no port
 		{"_tcp.web.default.stellar.internal.", "A", 0, ""},
 		{"_http._tcp.web.default.stellar.internal.", "A", 0, ""},
