@@ -1,9 +1,6 @@
 package api
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
 // Severities of a CheckFinding.
 const (
@@ -53,19 +50,10 @@ type CheckReport struct {
 	Nodes []CheckedNode  `json:"nodes"`
 	// Notes say what could not be learned, and so is not judged.
 	Notes []string `json:"notes"`
+	// Unprobed repeats the notes that say which probes were not sent.
+	Unprobed []string `json:"unprobed,omitempty"`
+	// Limits repeats the notes about what a check never covers. A healthy cluster has such notes too.
+	Limits []string `json:"limits,omitempty"`
 	// Advice names precautions that are missing. It is no finding.
 	Advice []string `json:"advice,omitempty"`
-}
-
-// NoteProbes begins the notes of a CheckReport, after the name of another node, that say which probes were not sent.
-const NoteProbes = "probes"
-
-// Unprobed returns the notes about probes that were not sent.
-func (r CheckReport) Unprobed() (notes []string) {
-	for _, note := range r.Notes {
-		if _, rest, _ := strings.Cut(note, ": "); strings.HasPrefix(note, NoteProbes) || strings.HasPrefix(rest, NoteProbes) {
-			notes = append(notes, note)
-		}
-	}
-	return notes
 }

@@ -60,6 +60,8 @@ type TraceHop struct {
 	Code      string     `json:"code,omitempty"`  // the cause, of what is not OK
 	Mend      string     `json:"mend,omitempty"`  // a command that ends it
 	Caveat    Caveat     `json:"caveat,omitzero"` // of Mend
+	// Masqueraded means that the packets leave this hop with the host's address.
+	Masqueraded bool `json:"masqueraded,omitempty"`
 }
 
 // TraceCause is why packets do not arrive.

@@ -28,7 +28,7 @@ func (n *node) checkReport(args ...string) (r api.CheckReport) {
 
 // clean returns an error unless the report has no finding, and all probes were sent.
 func clean(r api.CheckReport) error {
-	if len(r.Items)+len(r.Unprobed()) > 0 {
+	if len(r.Items)+len(r.Unprobed) > 0 {
 		return fmt.Errorf("findings %+v, not checked: %q", r.Items, r.Notes)
 	}
 	return nil

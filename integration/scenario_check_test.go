@@ -20,7 +20,7 @@ func (c *scenarioCluster) diagnoses() (out []expectation) {
 		out = append(out, expectation{text: "check on " + m.name, probe: func() error {
 			return m.ask(func(ctx context.Context, cl *client.Client) error {
 				report, err := cl.CheckHost(ctx, false)
-				if len(report.Unprobed()) > 0 && c.world.Fault.Kind == "" {
+				if len(report.Unprobed) > 0 && c.world.Fault.Kind == "" {
 					err = fmt.Errorf("not checked: %q", report.Notes)
 				}
 				// During a fault, a node may be unable to lend an endpoint.
@@ -67,7 +67,7 @@ func (c *scenarioCluster) clusterDiagnosis(step int) []expectation {
 // compareClusterReport compares the report of `check --all-nodes` with the diagnosis of each node.
 func (c *scenarioCluster) compareClusterReport(report api.CheckReport, diagnoses []scenario.Diagnosis) error {
 	var differences []error
-	if len(report.Unprobed()) > 0 {
+	if len(report.Unprobed) > 0 {
 		differences = append(differences, fmt.Errorf("not checked: %q", report.Notes))
 	}
 	for _, d := range diagnoses {

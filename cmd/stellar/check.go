@@ -111,7 +111,7 @@ func (c *checkCmd) shownNotes(r api.CheckReport) []string {
 	if c.app.output != formatTable || len(r.Items) > 0 {
 		return r.Notes
 	}
-	return slices.DeleteFunc(slices.Clone(r.Notes), cause.IsStandingLimit)
+	return slices.DeleteFunc(slices.Clone(r.Notes), func(note string) bool { return slices.Contains(r.Limits, note) })
 }
 
 // checkWithAgent returns the agent's report, and adds the findings that need the compose files.
@@ -171,7 +171,7 @@ func (c *checkCmd) print(w io.Writer, r api.CheckReport) error {
 	case len(r.Items) == 0:
 		verdict := "no findings"
 		switch {
-		case len(r.Unprobed()) > 0:
+		case len(r.Unprobed) > 0:
 			verdict += ", but not all probes were sent"
 		case len(c.shownNotes(r)) > 0:
 			verdict += ", but the check is incomplete"

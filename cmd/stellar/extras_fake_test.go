@@ -13,6 +13,7 @@ import (
 type scriptExtras struct {
 	mu            sync.Mutex // guards all fields
 	notes, advice []string
+	limits        []string
 	role          string
 	replica       api.ReplicaState
 }
@@ -23,6 +24,8 @@ func (e *scriptExtras) set(verb, value string) {
 	switch verb {
 	case "note":
 		e.notes = append(e.notes, value)
+	case "limit":
+		e.notes, e.limits = append(e.notes, value), append(e.limits, value)
 	case "advice":
 		e.advice = append(e.advice, value)
 	case "role":
@@ -43,6 +46,7 @@ func (f extrasFake) CheckHost(ctx context.Context, allNodes bool) (api.CheckRepo
 	f.extras.mu.Lock()
 	defer f.extras.mu.Unlock()
 	report.Notes, report.Advice = slices.Clone(f.extras.notes), slices.Clone(f.extras.advice)
+	report.Limits = slices.Clone(f.extras.limits)
 	return report, err
 }
 

@@ -218,7 +218,7 @@ func (f *fakeAgent) do(args []string) error {
 		f.Lose(arg(1), arg(2) != "found")
 	case "finding":
 		f.Find(api.CheckFinding{Node: apitest.NodeName, Code: arg(1), Severity: arg(2), Subject: arg(3), Message: arg(4), Mend: arg(5)})
-	case "note", "advice", "role", "replica":
+	case "note", "limit", "advice", "role", "replica":
 		f.extras.set(args[0], arg(1))
 	case "project":
 		_, err := f.UpProject(context.Background(), api.ProjectSpec{Name: arg(1), Networks: []api.ProjectNetwork{{Name: arg(2)}}})

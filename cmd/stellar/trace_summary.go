@@ -76,7 +76,7 @@ func pathLines(hops []api.TraceHop) (lines []string) {
 			trace.WhatNetworkMode:
 			notes = append(notes, "  "+h.What+": "+h.Detail)
 		case "source address":
-			if strings.HasPrefix(h.Detail, "masqueraded") {
+			if h.Masqueraded {
 				notes = append(notes, "  source address: masqueraded")
 			}
 		}

@@ -77,9 +77,9 @@ func (b *Backend) checkHosts(ctx context.Context, allNodes bool) (api.CheckRepor
 			node.Error = a.Err.Error()
 		}
 		own.Nodes, own.Items = append(own.Nodes, node), append(own.Items, a.Value.Items...)
-		for _, note := range a.Value.Notes {
-			own.Notes = append(own.Notes, a.Node.Name+": "+note)
-		}
+		own.Notes = appendNotes(own.Notes, a.Node.Name, a.Value.Notes)
+		own.Unprobed = appendNotes(own.Unprobed, a.Node.Name, a.Value.Unprobed)
+		own.Limits = appendNotes(own.Limits, a.Node.Name, a.Value.Limits)
 		own.Advice = append(own.Advice, a.Value.Advice...)
 	}
 	slices.SortFunc(own.Nodes, func(x, y api.CheckedNode) int { return strings.Compare(x.Node, y.Node) })
@@ -201,12 +201,24 @@ func given(cfg config.Config) check.Given {
 }
 
 func report(f check.Facts) api.CheckReport {
-	for _, u := range f.Unsent {
-		f.Doubts = append(f.Doubts, u.String())
+	r := api.CheckReport{
+		Node: f.Node, Time: time.Now(), Nodes: []api.CheckedNode{{Node: f.Node}},
+		Items: check.Judge(f), Limits: f.Limits,
+		Advice: slices.Concat(f.KernelAdvice(), f.DiscoveryAdvice(), f.PortAdvice()),
 	}
-	findings := check.Judge(f)
-	advice := slices.Concat(f.KernelAdvice(), f.DiscoveryAdvice(), f.PortAdvice())
-	return api.CheckReport{Node: f.Node, Time: time.Now(), Items: findings, Nodes: []api.CheckedNode{{Node: f.Node}}, Notes: f.Doubts, Advice: advice}
+	for _, u := range f.Unsent {
+		r.Unprobed = append(r.Unprobed, u.String())
+	}
+	r.Notes = slices.Concat(f.Doubts, r.Limits, r.Unprobed)
+	return r
+}
+
+// appendNotes appends another node's notes, each after that node's name.
+func appendNotes(all []string, node string, notes []string) []string {
+	for _, note := range notes {
+		all = append(all, node+": "+note)
+	}
+	return all
 }
 
 // askContainerd fills in whether containerd answers, and its version.

@@ -120,6 +120,8 @@ func init() {
 		}
 		stellarv1CheckResponse.Notes = validTexts(source.Notes)
 		stellarv1CheckResponse.Advice = validTexts(source.Advice)
+		stellarv1CheckResponse.Unprobed = validTexts(source.Unprobed)
+		stellarv1CheckResponse.Limits = validTexts(source.Limits)
 		return &stellarv1CheckResponse
 	}
 	FromClient = func(source api.Client) *v1.Client {
@@ -1101,6 +1103,8 @@ func init() {
 				apiCheckReport.Nodes[j] = pStellarv1CheckedNodeToApiCheckedNode((*source).Nodes[j])
 			}
 			apiCheckReport.Notes = validTexts((*source).Notes)
+			apiCheckReport.Unprobed = validTexts((*source).Unprobed)
+			apiCheckReport.Limits = validTexts((*source).Limits)
 			apiCheckReport.Advice = validTexts((*source).Advice)
 		}
 		return apiCheckReport
@@ -2659,6 +2663,7 @@ func apiTraceHopToPStellarv1TraceHop(source api.TraceHop) *v1.TraceHop {
 	stellarv1TraceHop.Code = validText(source.Code)
 	stellarv1TraceHop.Mend = validText(source.Mend)
 	stellarv1TraceHop.Caveat = encodeCaveat(source.Caveat)
+	stellarv1TraceHop.Masqueraded = source.Masqueraded
 	return &stellarv1TraceHop
 }
 func apiTunnelProbeToPStellarv1TunnelProbe(source api.TunnelProbe) *v1.TunnelProbe {
@@ -2899,6 +2904,7 @@ func pApiTraceHopToPStellarv1TraceHop(source *api.TraceHop) *v1.TraceHop {
 		stellarv1TraceHop.Code = validText((*source).Code)
 		stellarv1TraceHop.Mend = validText((*source).Mend)
 		stellarv1TraceHop.Caveat = encodeCaveat((*source).Caveat)
+		stellarv1TraceHop.Masqueraded = (*source).Masqueraded
 		pStellarv1TraceHop = &stellarv1TraceHop
 	}
 	return pStellarv1TraceHop
@@ -3409,6 +3415,7 @@ func pStellarv1TraceHopToApiTraceHop(source *v1.TraceHop) api.TraceHop {
 		apiTraceHop.Code = validText((*source).Code)
 		apiTraceHop.Mend = validText((*source).Mend)
 		apiTraceHop.Caveat = pStellarv1CaveatToApiCaveat((*source).Caveat)
+		apiTraceHop.Masqueraded = (*source).Masqueraded
 	}
 	return apiTraceHop
 }
@@ -3426,6 +3433,7 @@ func pStellarv1TraceHopToPApiTraceHop(source *v1.TraceHop) *api.TraceHop {
 		apiTraceHop.Code = validText((*source).Code)
 		apiTraceHop.Mend = validText((*source).Mend)
 		apiTraceHop.Caveat = pStellarv1CaveatToApiCaveat((*source).Caveat)
+		apiTraceHop.Masqueraded = (*source).Masqueraded
 		pApiTraceHop = &apiTraceHop
 	}
 	return pApiTraceHop

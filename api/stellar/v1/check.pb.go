@@ -88,7 +88,11 @@ type CheckResponse struct {
 	// What could not be learned, and so is not judged.
 	Notes []string `protobuf:"bytes,5,rep,name=notes,proto3" json:"notes,omitempty"`
 	// Precautions that are missing. They are no findings.
-	Advice        []string `protobuf:"bytes,6,rep,name=advice,proto3" json:"advice,omitempty"`
+	Advice []string `protobuf:"bytes,6,rep,name=advice,proto3" json:"advice,omitempty"`
+	// The notes that say which probes were not sent. An older agent leaves it empty.
+	Unprobed []string `protobuf:"bytes,7,rep,name=unprobed,proto3" json:"unprobed,omitempty"`
+	// The notes about what a check never covers. An older agent leaves it empty.
+	Limits        []string `protobuf:"bytes,8,rep,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -161,6 +165,20 @@ func (x *CheckResponse) GetNotes() []string {
 func (x *CheckResponse) GetAdvice() []string {
 	if x != nil {
 		return x.Advice
+	}
+	return nil
+}
+
+func (x *CheckResponse) GetUnprobed() []string {
+	if x != nil {
+		return x.Unprobed
+	}
+	return nil
+}
+
+func (x *CheckResponse) GetLimits() []string {
+	if x != nil {
+		return x.Limits
 	}
 	return nil
 }
@@ -496,14 +514,16 @@ const file_stellar_v1_check_proto_rawDesc = "" +
 	"\fCheckRequest\x12\x1b\n" +
 	"\tall_nodes\x18\x01 \x01(\bR\ballNodes\x12\x1d\n" +
 	"\n" +
-	"only_ports\x18\x02 \x01(\bR\tonlyPorts\"\xe6\x01\n" +
+	"only_ports\x18\x02 \x01(\bR\tonlyPorts\"\x9a\x02\n" +
 	"\rCheckResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x124\n" +
 	"\bfindings\x18\x03 \x03(\v2\x18.stellar.v1.CheckFindingR\bfindings\x12-\n" +
 	"\x05nodes\x18\x04 \x03(\v2\x17.stellar.v1.CheckedNodeR\x05nodes\x12\x14\n" +
 	"\x05notes\x18\x05 \x03(\tR\x05notes\x12\x16\n" +
-	"\x06advice\x18\x06 \x03(\tR\x06advice\"\xfa\x01\n" +
+	"\x06advice\x18\x06 \x03(\tR\x06advice\x12\x1a\n" +
+	"\bunprobed\x18\a \x03(\tR\bunprobed\x12\x16\n" +
+	"\x06limits\x18\b \x03(\tR\x06limits\"\xfa\x01\n" +
 	"\fCheckFinding\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1a\n" +

@@ -277,7 +277,9 @@ type TraceHop struct {
 	Code   string `protobuf:"bytes,8,opt,name=code,proto3" json:"code,omitempty"`
 	Mend   string `protobuf:"bytes,9,opt,name=mend,proto3" json:"mend,omitempty"`
 	// Belongs to mend.
-	Caveat        *Caveat `protobuf:"bytes,10,opt,name=caveat,proto3" json:"caveat,omitempty"`
+	Caveat *Caveat `protobuf:"bytes,10,opt,name=caveat,proto3" json:"caveat,omitempty"`
+	// The packets leave this hop with the host's address. An older agent leaves it false.
+	Masqueraded   bool `protobuf:"varint,11,opt,name=masqueraded,proto3" json:"masqueraded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -380,6 +382,13 @@ func (x *TraceHop) GetCaveat() *Caveat {
 		return x.Caveat
 	}
 	return nil
+}
+
+func (x *TraceHop) GetMasqueraded() bool {
+	if x != nil {
+		return x.Masqueraded
+	}
+	return false
 }
 
 type TraceCause struct {
@@ -1001,7 +1010,7 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1c\n" +
 	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x1c\n" +
 	"\tcontainer\x18\x04 \x01(\tR\tcontainer\x12\x18\n" +
-	"\aaddress\x18\x05 \x01(\tR\aaddress\"\xfe\x01\n" +
+	"\aaddress\x18\x05 \x01(\tR\aaddress\"\xa0\x02\n" +
 	"\bTraceHop\x12\x10\n" +
 	"\x03hop\x18\x01 \x01(\x05R\x03hop\x12\x1c\n" +
 	"\tdirection\x18\x02 \x01(\tR\tdirection\x12\x12\n" +
@@ -1013,7 +1022,8 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x04code\x18\b \x01(\tR\x04code\x12\x12\n" +
 	"\x04mend\x18\t \x01(\tR\x04mend\x12*\n" +
 	"\x06caveat\x18\n" +
-	" \x01(\v2\x12.stellar.v1.CaveatR\x06caveat\"\xba\x01\n" +
+	" \x01(\v2\x12.stellar.v1.CaveatR\x06caveat\x12 \n" +
+	"\vmasqueraded\x18\v \x01(\bR\vmasqueraded\"\xba\x01\n" +
 	"\n" +
 	"TraceCause\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +

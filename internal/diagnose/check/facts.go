@@ -106,6 +106,7 @@ type Facts struct {
 	IPv6    IPv6
 	Machine Machine
 	Doubts  []string
+	Limits  []string // what a check of this host never covers
 }
 
 // Peer is another node.

@@ -52,7 +52,7 @@ func (c *collector) ipv6(ctx context.Context) (err error) {
 		}
 	}
 	if !c.f.hasIPv6Uplink() {
-		c.f.Doubts = append(c.f.Doubts, cause.LimitIPv6Uplink+"this host has no IPv6 uplink, so its containers reach the outside by IPv4 only")
+		c.f.Limits = append(c.f.Limits, "IPv6 beyond the cluster: this host has no IPv6 uplink, so its containers reach the outside by IPv4 only")
 	}
 	return errors.Join(err, c.listeners6())
 }

@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/probe"
 )
 
 // Probe is the result of sending test packets from a temporary endpoint.
@@ -30,9 +31,9 @@ type Unsent struct {
 // String formats the reason as a note for api.CheckReport.
 func (u Unsent) String() string {
 	if u.Peer == "" {
-		return api.NoteProbes + ": " + u.Reason
+		return "probes: " + u.Reason
 	}
-	return fmt.Sprintf("%s to node %s: %s", api.NoteProbes, u.Peer, u.Reason)
+	return fmt.Sprintf("probes to node %s: %s", u.Peer, u.Reason)
 }
 
 var (

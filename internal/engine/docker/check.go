@@ -72,7 +72,8 @@ func CheckProjects(ctx context.Context, cl *client.Client, docker string, report
 		}
 	}
 	if len(others) > 0 {
-		report.Notes = append(report.Notes, cause.LimitComposeFiles+strings.Join(others, ", ")+": `stellar check` reads them only on the machine where you type it")
+		limit := "the compose files on " + strings.Join(others, ", ") + ": `stellar check` reads them only on the machine where you type it"
+		report.Notes, report.Limits = append(report.Notes, limit), append(report.Limits, limit)
 	}
 }
 
