@@ -68,7 +68,7 @@ var owners = map[string][]string{
 	"github.com/coreos/go-systemd/":   {"internal/observe/..."},
 	"github.com/containernetworking/": {"internal/runtime/..."},
 	"golang.org/x/text":               {"internal/base/input"},
-	"github.com/miekg/dns":            {"internal/linux/resolvconf", "internal/network/dns/...", "internal/testx/dnstest", "cmd/stellar/..."},
+	"github.com/miekg/dns":            {"internal/linux/probe", "internal/linux/resolvconf", "internal/network/dns/...", "internal/testx/dnstest", "cmd/stellar/..."},
 	"github.com/godbus/dbus":          {"internal/linux/resolved"},
 	"github.com/boombuler/barcode":    {"cmd/stellar/..."},
 	"github.com/tidwall/btree":        {"ipam"},

@@ -200,7 +200,7 @@ func (p *parts) lendable(ctx context.Context, network string, limit int) []api.C
 		}
 		x := api.ConnectivityEndpoint{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname, Address: e.Address, MTU: cmp.Or(e.MTU, p.Net.MTU()), Network: network}
 		x.IPv6Address, _ = p.Net.EndpointIPv6(e.Owner)
-		ns, err := p.namespace(ctx, x.Ref())
+		ns, err := p.openVerifiedNamespace(ctx, x.Ref())
 		if err != nil {
 			continue // on its way out, or somebody else's business
 		}

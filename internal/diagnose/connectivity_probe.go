@@ -3,68 +3,61 @@ package diagnose
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"sync"
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/linux/ping"
-	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/linux/probe"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
 
 const (
-	// probesAtOnce bounds the sockets of one test on a node.
-	probesAtOnce = 64
-	// Of each probe.
-	probeCount    = 3
-	probeInterval = 50 * time.Millisecond
-	probeWait     = time.Second
-	probeSize     = 56
-	// Of each size that is tried for the path's MTU.
-	mtuTries = 2
+	// maxConcurrentProbes bounds the sockets and threads of one call of ProbePaths.
+	maxConcurrentProbes = 64
+
+	echoInterval, echoTimeout = 50 * time.Millisecond, time.Second
+
+	// discardPort is the target of TCP probes. Temporary endpoints listen on it, and containers normally do not.
+	discardPort = 9
+	// tcpTimeout lets the kernel repeat a lost SYN twice.
+	tcpTimeout = 3500 * time.Millisecond
 )
 
-// ProbePaths implements server.Connectivity.
-func (b *Backend) ProbePaths(ctx context.Context, probes []api.ConnectivityProbe, send func(api.ConnectivityProbed) error) error {
+// ProbePaths implements server.Connectivity. It sends the probes of `stellar check` and `stellar connectivity test`.
+func (b *Backend) ProbePaths(ctx context.Context, paths []api.ConnectivityProbe, send func(api.ConnectivityProbed) error) error {
 	p, err := b.parts()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	t := trial{b: b, p: p, opened: map[api.EndpointRef]opened{}}
-	defer t.close()
-	for _, probe := range probes {
-		if _, ok := t.opened[probe.From]; !ok && probe.From != (api.EndpointRef{}) {
-			ns, err := b.probes.namespace(ctx, p, probe.From)
-			t.opened[probe.From] = opened{ns, err}
+	sources := map[api.EndpointRef]probe.Source{}
+	for _, path := range paths {
+		if _, isOpen := sources[path.From]; !isOpen {
+			source, closeSource := b.openSource(ctx, p, path.From)
+			defer closeSource()
+			sources[path.From] = source
 		}
 	}
-	// Both channels hold all probes, so that no worker blocks.
-	todo, results := make(chan api.ConnectivityProbe, len(probes)), make(chan api.ConnectivityProbed, len(probes))
-	w := p.Routes.Wants()
-	for _, probe := range probes {
-		probe.MTU = pathMTU(w, probe.Target, probe.MTU)
-		todo <- probe
-	}
-	close(todo)
-	var tasks sync.WaitGroup
-	defer tasks.Wait()
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for range min(probesAtOnce, len(probes)) {
-		tasks.Go(func() {
-			for probe := range todo {
-				if ctx.Err() == nil {
-					results <- t.probe(ctx, probe)
-				}
+	slots, results := make(chan struct{}, maxConcurrentProbes), make(chan api.ConnectivityProbed, len(paths))
+	for _, path := range paths {
+		probing.Go(func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			if ctx.Err() == nil {
+				results <- describeResult(path.ID, b.probePath(ctx, p, sources[path.From], path))
 			}
 		})
 	}
-	for range probes {
+	for range paths {
 		select {
-		case r := <-results:
-			if err := send(r); err != nil {
+		case result := <-results:
+			if err := send(result); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -74,145 +67,72 @@ func (b *Backend) ProbePaths(ctx context.Context, probes []api.ConnectivityProbe
 	return nil
 }
 
-// trial is one ProbePaths at work.
-type trial struct {
-	b      *Backend
-	p      *parts
-	opened map[api.EndpointRef]opened
-}
-
-// opened is the namespace of an endpoint, or why it cannot be entered.
-type opened struct {
-	ns  *netsetup.Namespace
-	err error
-}
-
-func (t *trial) close() {
-	for _, o := range t.opened {
-		if o.err == nil {
-			o.ns.Close()
+// probePath sends the probes that one request asks for.
+func (b *Backend) probePath(ctx context.Context, p *parts, from probe.Source, path api.ConnectivityProbe) probe.Result {
+	if path.DNS {
+		return from.Send(ctx, probe.DNSServer{Server: path.Target, Zone: zone.Domain})
+	}
+	if path.MTU > 0 {
+		expected := pathMTU(p.Routes.Wants(), path.Target, path.MTU)
+		result := from.Send(ctx, probe.PathMTU{
+			Target: path.Target, Expected: expected, Tries: 2, Interval: echoInterval, Wait: echoTimeout,
+		})
+		if result.OK() && result.MTU < expected {
+			result.Outcome, result.Err = probe.Silent, fmt.Errorf("the path MTU is %d bytes, expected %d", result.MTU, expected)
 		}
+		return result
 	}
+	result := from.Send(ctx, probe.Echo{Target: path.Target, Count: 3, Size: 56, Interval: echoInterval, Timeout: echoTimeout})
+	if !result.OK() || !path.TCP {
+		return result
+	}
+	if tcp := probeDiscardPort(ctx, from, path.Target, path.Listens); !tcp.OK() && b.isPathAtFault(ctx, p, path) {
+		result.Outcome, result.Err = tcp.Outcome, fmt.Errorf("ping passes, but TCP does not: %w", tcp.Err)
+	}
+	return result
 }
 
-// probe tries one path.
-func (t *trial) probe(ctx context.Context, probe api.ConnectivityProbe) api.ConnectivityProbed {
-	if probe.DNS {
-		return t.query(ctx, probe)
+// probeDiscardPort tests whether TCP reaches the target. If the target does not listen, a reset counts as an answer.
+// Only a probe in the opposite direction can then find a stateful firewall that sees one direction.
+func probeDiscardPort(ctx context.Context, from probe.Source, target netip.Addr, listens bool) probe.Result {
+	connection := probe.TCP{Target: netip.AddrPortFrom(target, discardPort), Timeout: tcpTimeout, Mode: probe.SYNOnly}
+	if listens {
+		connection.Mode = probe.AwaitClose
 	}
-	out := api.ConnectivityProbed{ID: probe.ID}
-	s, err := t.socket(probe)
-	if err != nil {
-		out.Problem = err.Error()
-		return out
+	result := from.Send(ctx, connection)
+	if result.OK() || result.Outcome == probe.Refused && !listens {
+		return probe.Result{Outcome: probe.Answered}
 	}
-	defer s.Close()
-	if probe.MTU > 0 {
-		out.MTU, err = s.PathMTU(ctx, ping.MTUOptions{Target: probe.Target, Expected: probe.MTU, Tries: mtuTries, Interval: probeInterval, Wait: probeWait})
-		out.Problem = mtuProblem(out.MTU, probe.MTU, err)
-		return out
-	}
-	var sum time.Duration
-	o := ping.Options{Target: probe.Target, Count: probeCount, Interval: probeInterval, Wait: probeWait, Size: probeSize}
-	err = s.Run(ctx, o, func(r ping.Result) error {
-		out.Sent++
-		if r.OK() {
-			out.Received++
-			sum += r.RTT
-		} else if out.Problem == "" || out.Problem == ping.NoAnswer { // what somebody said tells more
-			out.Problem = told(r)
-		}
-		return nil
-	})
-	switch {
-	case err != nil:
-		out.Problem = err.Error()
-	case out.Received > 0:
-		out.RTT, out.Problem = api.Millis(sum/time.Duration(out.Received)), ""
-	}
-	if out.Problem == "" && probe.TCP {
-		if err := t.connect(ctx, probe); err != nil {
-			out.Problem = "ping passes, but TCP does not: " + err.Error()
-		}
-	}
-	return out
+	result.Err = fmt.Errorf("%d/tcp: %w", discardPort, result.Err)
+	return result
 }
 
-// connect tries the path by TCP. A container's own firewall may drop port 9, so a failure from or to
-// a container counts only if temporary endpoints of the same nodes and network do not pass either.
-func (t *trial) connect(ctx context.Context, probe api.ConnectivityProbe) error {
-	err := t.at(probe.From, func() error { return probeTCP(ctx, probe.Target, probe.Listens) })
-	if err == nil || probe.Listens && probe.From.Namespace == netsetup.ProbeNamespace {
-		return err
+// isPathAtFault reports whether a failed TCP probe counts. A container's own firewall may drop the port, so a failure from
+// or to a container counts only if temporary endpoints of the same nodes and network fail too.
+func (b *Backend) isPathAtFault(ctx context.Context, p *parts, failed api.ConnectivityProbe) bool {
+	if failed.Listens && failed.From.Namespace == netsetup.ProbeNamespace {
+		return true
 	}
 	var subnet ipam.Subnet
-	t.p.View(func(s *ipam.State) {
-		if key, ok := s.SubnetOf(probe.Target); ok {
+	p.View(func(s *ipam.State) {
+		if key, ok := s.SubnetOf(failed.Target); ok {
 			subnet, _ = s.Subnet(key)
 		}
 	})
 	if subnet.Node == "" {
-		return err
+		return true
 	}
-	if h := t.b.handshake(ctx, t.p, t.p.NameOf(subnet.Node), subnet.Network, false); h.Network != subnet.Network || h.Err != nil {
-		return err
-	}
-	return nil
+	h := b.handshake(ctx, p, p.NameOf(subnet.Node), subnet.Network, false)
+	return h.Network != subnet.Network || !h.Result.OK()
 }
 
-// query tries the path to a DNS server.
-func (t *trial) query(ctx context.Context, probe api.ConnectivityProbe) api.ConnectivityProbed {
-	var rtt time.Duration
-	err := t.at(probe.From, func() (err error) {
-		rtt, err = control.ProbeServer(ctx, probe.Target)
-		return err
-	})
-	if err != nil {
-		return api.ConnectivityProbed{ID: probe.ID, Sent: 1, Problem: err.Error()}
+func describeResult(id int, r probe.Result) api.ConnectivityProbed {
+	described := api.ConnectivityProbed{ID: id, Sent: r.Sent, Received: len(r.RTTs), MTU: r.MTU}
+	for _, rtt := range r.RTTs {
+		described.RTT += api.Millis(rtt / time.Duration(len(r.RTTs)))
 	}
-	return api.ConnectivityProbed{ID: probe.ID, Sent: 1, Received: 1, RTT: api.Millis(rtt)}
-}
-
-// at runs fn in the network namespace of an endpoint, or for the zero ref in the host's.
-func (t *trial) at(ref api.EndpointRef, fn func() error) error {
-	o, inContainer := t.opened[ref]
-	switch {
-	case !inContainer:
-		return fn()
-	case o.err != nil:
-		return o.err
+	if r.Err != nil {
+		described.Problem = r.Err.Error()
 	}
-	return o.ns.Do(fn)
-}
-
-func (t *trial) socket(probe api.ConnectivityProbe) (*ping.Socket, error) {
-	if probe.From == (api.EndpointRef{}) {
-		return ping.Open(probe.MTU > 0)
-	}
-	o := t.opened[probe.From]
-	if o.err != nil {
-		return nil, o.err
-	}
-	return socketIn(o.ns, probe.Target, probe.MTU > 0)
-}
-
-// told says who said why there is no reply.
-func told(r ping.Result) string {
-	if r.From.IsValid() {
-		return fmt.Sprintf("%s says: %s", r.From, r.Problem)
-	}
-	return r.Problem
-}
-
-// mtuProblem says what is wrong with a path; "" when it is as it should be.
-func mtuProblem(found, expected int, err error) string {
-	switch {
-	case err != nil:
-		return err.Error()
-	case found == 0:
-		return ping.NoAnswer
-	case found < expected:
-		return fmt.Sprintf("the path MTU is %d bytes, expected %d", found, expected)
-	}
-	return ""
+	return described
 }

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
+
+	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/agent/labels"
@@ -16,6 +19,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/probe"
+	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
 )
@@ -70,7 +75,7 @@ func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.E
 			relayed = append(relayed, endpoints[i])
 		}
 	}
-	facts.Nameless = p.probeDockerNames(ctx, relayed)
+	facts.Nameless = b.probeDockerNames(ctx, p, relayed)
 	return facts
 }
 
@@ -121,4 +126,53 @@ func openDockerNetworks(p *parts) (notes []string) {
 	}
 	p.View(func(s *ipam.State) { notes = networks.OpenToLAN(s, names) })
 	return notes
+}
+
+// blockedDockerPorts returns the ports that Docker could not publish because Stellar listens on them.
+func (b *Backend) blockedDockerPorts(ctx context.Context, p *parts) (blocked []check.BlockedPort) {
+	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
+	defer cancel()
+	tunnel := cmp.Or(b.cfg.Tunnel.Port, b.cfg.ListenPort()) // Kernel WireGuard has no process, so match it by port.
+	containers, _ := p.Directory.DockerContainers(ctx)      // none after an error
+	for _, c := range containers {
+		if !c.IsStopped() {
+			continue
+		}
+		inspected, _ := p.Directory.Inspect(ctx, c.ID)
+		if !strings.Contains(inspected.State.Error, "address already in use") {
+			continue
+		}
+		var table publish.Table[string]
+		table.Set(c.Name, inspected.RequestedPorts())
+		for l, err := range procfs.Listeners(&table, nil) {
+			isKernelTunnel := l.Program == "" && l.Protocol == unix.IPPROTO_UDP && l.HostPort == tunnel
+			isStellars := strings.HasPrefix(l.Program, "stellar") || isKernelTunnel
+			if err == nil && isStellars {
+				blocked = append(blocked, check.BlockedPort{Name: labels.Printable(c.Name), Port: l.HostPort, Program: cmp.Or(l.Program, "Stellar's tunnel")})
+			}
+		}
+	}
+	return blocked
+}
+
+// maxNameProbes is the maximum number of Docker containers from which one check sends a DNS query.
+const maxNameProbes = 16
+
+// probeDockerNames queries 127.0.0.11 for the cluster's domain from inside each container. It returns the containers
+// that get no answer. A container whose namespace cannot be opened has ended, or gets a separate finding.
+func (b *Backend) probeDockerNames(ctx context.Context, p *parts, endpoints []agent.Endpoint) []check.Nameless {
+	endpoints = endpoints[:min(len(endpoints), maxNameProbes)]
+	found := make([]check.Nameless, len(endpoints))
+	var probing sync.WaitGroup
+	for i, e := range endpoints {
+		probing.Go(func() {
+			source, closeSource := b.openSource(ctx, p, api.EndpointRef{Namespace: e.Key.Namespace, Container: e.Key.ID})
+			defer closeSource()
+			if result := source.Send(ctx, dockerDNSProbe); !result.OK() && result.Outcome != probe.NotSent {
+				found[i] = check.Nameless{Who: e.Key.String(), Name: e.Name, Problem: result.Err.Error()}
+			}
+		})
+	}
+	probing.Wait()
+	return slices.DeleteFunc(found, func(n check.Nameless) bool { return n.Problem == "" })
 }

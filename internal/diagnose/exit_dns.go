@@ -13,8 +13,8 @@ import (
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/dnsrelay"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/internal/linux/resolvconf"
-	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/exits"
 )
@@ -58,11 +58,10 @@ func (b *Backend) probeResolvers(ctx context.Context, p *parts, state exits.Stat
 	if len(behindExit) == 0 {
 		return cause.Finding{}, nil
 	}
-	if working, err := answeringServers(ctx, servers, ns.Do); len(working) > 0 || err != nil {
+	if working, err := answeringServers(ctx, probe.In(ns.FD()), servers); len(working) > 0 || err != nil {
 		return cause.Finding{}, err
 	}
-	onHost := func(ask func() error) error { return ask() }
-	refusing, err := answeringServers(ctx, behindExit, onHost)
+	refusing, err := answeringServers(ctx, probe.Host(), behindExit)
 	if len(refusing) == 0 || err != nil {
 		return cause.Finding{}, err
 	}
@@ -89,20 +88,23 @@ func resolversOf(ctx context.Context, p *parts, m exitMember) (servers, upstream
 	return r.Servers[:min(len(r.Servers), zone.MaxServers)], r.Upstreams[:min(len(r.Upstreams), zone.MaxServers)], err
 }
 
-// answeringServers returns the servers that resolve a public name. enter runs a query in the asker's network namespace.
-func answeringServers(ctx context.Context, servers []netip.Addr, enter func(func() error) error) (answering []string, err error) {
-	answering = make([]string, len(servers))
+// answeringServers returns the servers that resolve a public name for the source.
+func answeringServers(ctx context.Context, from probe.Source, servers []netip.Addr) ([]string, error) {
+	answering := make([]string, len(servers))
 	var queries errgroup.Group
 	for i, server := range servers {
-		ask := func() error {
-			if control.ResolvesPublicNames(ctx, server) {
+		queries.Go(func() error {
+			switch result := from.Send(ctx, probe.DNSRecursion{Server: server}); result.Outcome {
+			case probe.Answered:
 				answering[i] = server.String()
+			case probe.NotSent:
+				return result.Err
+			default:
 			}
 			return ctx.Err()
-		}
-		queries.Go(func() error { return enter(ask) })
+		})
 	}
-	err = queries.Wait()
+	err := queries.Wait()
 	return slices.DeleteFunc(answering, func(server string) bool { return server == "" }), err
 }
 

@@ -10,9 +10,8 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/egress"
 	"stellar.io/stellar/internal/linux/exitroute"
-	"stellar.io/stellar/internal/linux/ping"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/internal/network/exits"
-	"stellar.io/stellar/netsetup"
 )
 
 const (
@@ -42,7 +41,7 @@ func (b *Backend) probeExit(ctx context.Context, p *parts, spec exitroute.Spec, 
 		return cause.Finding{}, err
 	}
 	defer b.probes.release([]*probeEndpoint{e})
-	ns, err := b.probes.namespace(ctx, p, e.Ref())
+	ns, err := b.probes.namespace(p, e.Ref())
 	if err != nil {
 		return cause.Finding{}, err
 	}
@@ -54,13 +53,15 @@ func (b *Backend) probeExit(ctx context.Context, p *parts, spec exitroute.Spec, 
 	if f, err := misroutedExit(spec, n, routes, internetSample(spec)); f.Code != "" || err != nil {
 		return f, err
 	}
-	problem, err := expireAtNextNode(ctx, ns, internetSample(spec))
-	if problem == "" || err != nil {
-		return cause.Finding{}, err
+	result := probe.In(ns.FD()).Send(ctx, probe.Echo{
+		Target: internetSample(spec), TTL: exitProbeTTL, Count: exitProbes, Interval: exitProbeInterval, Timeout: exitProbeWait,
+	})
+	if !result.IsLost() {
+		return cause.Finding{}, result.Err
 	}
 	return cause.Finding{
 		Code: cause.ExitSilent, Subject: n.Exit, Mend: "on node " + n.Exit + ": stellar check",
-		Message: fmt.Sprintf("network %s has no internet access: its exit %s does not answer a probe through the tunnel (%s)", n.Name, n.Exit, problem),
+		Message: fmt.Sprintf("network %s has no internet access: its exit %s does not answer a probe through the tunnel (%v)", n.Name, n.Exit, result.Err),
 	}, nil
 }
 
@@ -81,37 +82,4 @@ func misroutedExit(spec exitroute.Spec, n exits.Network, routes []egress.Default
 		}, nil
 	}
 	return cause.Finding{}, nil
-}
-
-// expireAtNextNode sends echo requests from a container's namespace that expire one router behind the host. It returns
-// "" once that router has reported the expiry, and otherwise what has happened to the last request.
-func expireAtNextNode(ctx context.Context, ns *netsetup.Namespace, target netip.Addr) (problem string, err error) {
-	var socket *ping.Socket
-	err = ns.Do(func() (err error) {
-		socket, err = ping.Open(false)
-		return err
-	})
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = socket.Close() }() // A raw socket buffers nothing.
-	if err := socket.SetTTL(exitProbeTTL); err != nil {
-		return "", err
-	}
-	sending, stop := context.WithCancel(ctx)
-	defer stop()
-	answered := false
-	options := ping.Options{Target: target, Count: exitProbes, Interval: exitProbeInterval, Wait: exitProbeWait}
-	err = socket.Run(sending, options, func(r ping.Result) error {
-		problem = r.Problem
-		if r.OK() || problem == ping.TTLExceeded {
-			answered = true
-			stop()
-		}
-		return nil
-	})
-	if answered {
-		return "", nil
-	}
-	return problem, cmp.Or(err, ctx.Err())
 }

@@ -161,11 +161,11 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	}
 	g.Status = status.Checks
 	b.known(ctx, p, &g)
-	probes := b.openProbes(ctx, p, p.probedNetwork())
-	defer probes.close()
+	probes := b.openMesh(ctx, p, p.probedNetwork())
+	defer probes.close(ctx)
 	g.Temporary = probes.sources()
 	results, peers := make(chan []check.Probe, 1), slices.Clone(g.Peers) // Collect writes to its own
-	go func() { results <- probes.run(ctx, peers) }()
+	go func() { results <- probes.probeAll(ctx, peers) }()
 	ports := make(chan []api.PortForward, 1)
 	go func() {
 		all, _ := b.node.PortForwards(ctx, api.PortForwardQuery{Probe: true}) // it fails only before the node has its parts

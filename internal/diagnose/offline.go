@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -20,6 +21,7 @@ import (
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore"
@@ -111,15 +113,9 @@ func remembered(ctx context.Context, cfg config.Config, self *membership.Self, g
 	g.Wants.Complete, g.IPv6 = true, offlineIPv6(st)
 	peers := peersOf(st, self.Identity().ID, g.Wants)
 	for _, name := range slices.Sorted(maps.Keys(peers)) {
-		q := peers[name]
-		if q.Address.IsValid() {
-			q.Asked = true
-			if q.Closed, err = check.Knock(ctx, q.Address); err != nil {
-				q.Silent = err.Error()
-			}
-		}
-		g.Peers = append(g.Peers, q)
+		g.Peers = append(g.Peers, peers[name])
 	}
+	probeAgents(ctx, g.Peers)
 	return nil
 }
 
@@ -141,4 +137,23 @@ func agentProcess(dir string) (pid string, running bool) {
 		return "?", true
 	}
 	return strings.TrimSpace(string(data)), true
+}
+
+// probeAgents connects to the port of each peer that this node can dial, and records in the peer why that fails.
+func probeAgents(ctx context.Context, peers []check.Peer) {
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	for i := range peers {
+		peer := &peers[i]
+		if !peer.Address.IsValid() {
+			continue
+		}
+		probing.Go(func() {
+			result := probe.Host().Send(ctx, probe.TCP{Target: peer.Address, Timeout: nowTimeout})
+			peer.Asked, peer.Closed = true, result.IsLost()
+			if !result.OK() {
+				peer.Silent = fmt.Sprintf("connect to %s: %v", peer.Address, result.Err)
+			}
+		})
+	}
 }

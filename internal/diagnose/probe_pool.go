@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -97,17 +98,13 @@ func (pool *probePool) attach(ctx context.Context, p *parts, e *probeEndpoint) e
 		Listens: true,
 	}
 	e.IPv6Address, _ = p.Net.EndpointIPv6(owner)
-	err = ns.Do(func() error {
-		stop, err := listenForProbes(e.IPv6Address.IsValid())
-		if err == nil {
-			stopListening = stop
-		}
-		return err
-	})
+	stop, err := probe.In(ns.FD()).Listen(discardPort, e.IPv6Address.IsValid())
 	if err != nil {
 		e.detach()
+		return err
 	}
-	return err
+	stopListening = stop
+	return nil
 }
 
 // revoke removes a temporary endpoint because a container needs its address. Probes that still use the endpoint will
@@ -115,15 +112,15 @@ func (pool *probePool) attach(ctx context.Context, p *parts, e *probeEndpoint) e
 func (pool *probePool) revoke(e *probeEndpoint) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
-	pool.remove(e)
+	pool.forget(e)
+	e.detach()
 }
 
-// remove detaches an endpoint. The caller holds mu.
-func (pool *probePool) remove(e *probeEndpoint) {
+// forget takes an endpoint out of its slot. The caller holds mu.
+func (pool *probePool) forget(e *probeEndpoint) {
 	if pool.open[e.slot] == e {
 		delete(pool.open, e.slot)
 	}
-	e.detach()
 }
 
 // release drops one reference to each endpoint, and removes the endpoints that are no longer used. It blocks until they
@@ -131,20 +128,22 @@ func (pool *probePool) remove(e *probeEndpoint) {
 func (pool *probePool) release(list []*probeEndpoint) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
+	var detaching sync.WaitGroup // The kernel takes about 20 ms to delete a link.
+	defer detaching.Wait()
 	for _, e := range list {
 		e.users--
 		if e.users == 0 {
-			pool.remove(e)
-			_ = e.file.Close() // Nothing was written, so a close error does not matter.
+			pool.forget(e)
+			detaching.Go(func() {
+				e.detach()
+				_ = e.file.Close() // Nothing was written, so a close error does not matter.
+			})
 		}
 	}
 }
 
-// namespace opens the network namespace of a temporary endpoint or a container. The caller must close it.
-func (pool *probePool) namespace(ctx context.Context, p *parts, ref api.EndpointRef) (*netsetup.Namespace, error) {
-	if ref.Namespace != netsetup.ProbeNamespace {
-		return p.namespace(ctx, ref)
-	}
+// namespace opens the network namespace of a temporary endpoint. The caller must close it.
+func (pool *probePool) namespace(p *parts, ref api.EndpointRef) (*netsetup.Namespace, error) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
 	for _, e := range pool.open {

@@ -3,15 +3,13 @@ package diagnose
 import (
 	"cmp"
 	"context"
-	"errors"
-	"net"
 	"slices"
-	"syscall"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -300,16 +298,12 @@ func (w *tracing) silence(ctx context.Context, cause error) *trace.Silence {
 		s.Text, s.Dead = noConnection, probed.Of(w.to.id).State == monitor.Alive && w.b.hasLeader(ctx)
 		return s
 	}
-	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
-	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", at.String())
-	if err == nil {
-		conn.Close()
+	switch result := probe.Host().Send(ctx, probe.TCP{Target: at, Timeout: knockTimeout}); result.Outcome {
+	case probe.Answered:
 		s.Dead, s.Text = true, "it accepts the connection but does not respond"
-		return s
-	}
-	if errors.Is(err, syscall.ECONNREFUSED) {
+	case probe.Refused:
 		s.Dead, s.Text = true, "connection refused at "+at.String()
+	default:
 	}
 	return s
 }

@@ -2,16 +2,11 @@ package diagnose
 
 import (
 	"context"
-	"net"
-	"net/netip"
 	"strconv"
 	"strings"
 
-	"github.com/vishvananda/netns"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/linux/procfs"
 )
 
@@ -65,42 +60,6 @@ func connectionHop(node string, port uint16, side api.TraceSide, err error) api.
 		return trace.NoConnection(node, port, "the agent of node "+node+" has sent no result")
 	}
 	return *side.Port
-}
-
-// connect opens a TCP connection from the local end to the remote end's port, and closes it without sending data.
-func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHop {
-	// Dial "tcp4" or "tcp6" explicitly. With plain "tcp", Go's net package could probe for IPv6 support inside the
-	// container's network namespace, and cache that result for the whole process.
-	network := "tcp4"
-	if f.Remote.Address.Is6() {
-		network = "tcp6"
-	}
-	var source netip.AddrPort
-	if f.Bound {
-		source = netip.AddrPortFrom(f.Local.Address, 0)
-	}
-	dial := func() api.TraceHop {
-		c, err := (&net.Dialer{Timeout: tcpProbeTimeout}).DialTCP(ctx, network, source, netip.AddrPortFrom(f.Remote.Address, f.Port))
-		if err == nil {
-			_ = c.Close() // Nothing was written, so a close error does not matter.
-		}
-		return trace.Connection(f, err)
-	}
-	if f.Local.Kind == api.TraceHost {
-		return dial()
-	}
-	if place.NS < 0 {
-		return trace.NoConnection(f.Node, f.Port, f.ContainerErr)
-	}
-	var hop api.TraceHop
-	err := nsx.Do(netns.NsHandle(place.NS), func() error {
-		hop = dial()
-		return nil
-	})
-	if err != nil {
-		return trace.NoConnection(f.Node, f.Port, err.Error())
-	}
-	return hop
 }
 
 // inspectListeners checks whether the local container listens on the traced port, and returns the answer as a hop. If

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,8 +12,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/dnsrelay"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/internal/linux/resolvconf"
-	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/netsetup"
@@ -222,16 +221,14 @@ func (b *Backend) resolverSide(ctx context.Context, p *parts, s api.TraceSideSpe
 			return api.TraceSide{}, err
 		}
 		defer func() { _ = ns.Close() }() // The namespace was not modified, so a close error does not matter.
-		var server netip.Addr
-		err = ns.Do(func() (err error) {
-			answer.Addresses, server, err = control.Resolve(ctx, lookup.Servers[:min(len(lookup.Servers), zone.MaxServers)], lookup.Names)
-			return err
-		})
-		if err != nil {
-			return api.TraceSide{}, fmt.Errorf("resolve %.253s in %s: %w", s.Resolve, e.Key, err)
+		servers := lookup.Servers[:min(len(lookup.Servers), zone.MaxServers)]
+		result := probe.In(ns.FD()).Send(ctx, probe.DNSLookup{Servers: servers, Names: lookup.Names})
+		if !result.OK() {
+			return api.TraceSide{}, fmt.Errorf("resolve %.253s in %s: %w", s.Resolve, e.Key, result.Err)
 		}
-		if server != dnsrelay.Resolver.Addr() && server != p.dnsServer() {
-			answer.OwnServer = server
+		answer.Addresses = result.Addresses
+		if result.Server != dnsrelay.Resolver.Addr() && result.Server != p.dnsServer() {
+			answer.OwnServer = result.Server
 		}
 	}
 	for _, c := range p.Directory.DockerContainersAt(ctx, answer.Addresses...) {

@@ -3,22 +3,17 @@ package diagnose
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/netip"
 	"slices"
-	"time"
 
-	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
-	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 )
 
@@ -99,7 +94,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	}
 	var probe *api.TraceProbe
 	if s.Probe {
-		if probe, err = p.sendProbe(ctx, f, place); err != nil {
+		if probe, err = p.sendEchoes(ctx, f, place); err != nil {
 			return api.TraceSide{}, err
 		}
 	}
@@ -233,15 +228,4 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 	}
 	place.NS, place.PID = ns.FD(), e.PID
 	return func() { _ = ns.Close() } // The namespace was not modified, so a close error does not matter.
-}
-
-// openNamespace opens the network namespace of a local endpoint. An external service's namespace has no process.
-func (p *parts) openNamespace(e agent.Endpoint) (*netsetup.Namespace, error) {
-	if e.PID > 0 {
-		return p.Net.OpenPID(e.PID, time.Time{})
-	}
-	if path := p.Agent.NetNSPath(e.Owner); path != "" && external.IsOwner(e.Owner) {
-		return p.Net.OpenPath(path)
-	}
-	return nil, errors.New("the container has no running process")
 }

@@ -2,10 +2,12 @@ package check
 
 import (
 	"context"
-	"sync"
 	"time"
 
-	"stellar.io/stellar/internal/linux/ping"
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/probe"
 )
 
 // paths finds out whether packets as large as this node's containers send them get to the
@@ -25,24 +27,29 @@ func (c *collector) paths(ctx context.Context) error {
 	if size == 0 {
 		return nil
 	}
-	var group sync.WaitGroup
-	defer group.Wait()
+	host, err := nsx.Current() // The goroutines below may run in another network namespace.
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	var group errgroup.Group
 	for i := range c.f.Peers[:min(len(c.f.Peers), maxSamples)] {
 		p := &c.f.Peers[i]
 		if !p.Address.Addr().Is4() || p.Silent != "" || p.Tunnel {
 			continue
 		}
-		s, err := ping.Open(true) // here: a goroutine may run in another network namespace
-		if err != nil {
-			return err
-		}
-		group.Go(func() {
-			defer s.Close()
-			passes, err := s.PathMTU(ctx, ping.MTUOptions{Target: p.Address.Addr(), Expected: size, Tries: 3, Interval: 20 * time.Millisecond, Wait: 250 * time.Millisecond})
-			if err == nil && ctx.Err() == nil && passes > 0 && passes < size {
-				p.Passes, p.Sent = passes, size
+		group.Go(func() error {
+			result := probe.In(int(host.Fd())).Send(ctx, probe.PathMTU{
+				Target: p.Address.Addr(), Expected: size, Tries: 3, Interval: 20 * time.Millisecond, Wait: 250 * time.Millisecond,
+			})
+			if result.Outcome == probe.NotSent {
+				return result.Err
 			}
+			if result.OK() && result.MTU < size {
+				p.Passes, p.Sent = result.MTU, size
+			}
+			return nil
 		})
 	}
-	return nil
+	return group.Wait()
 }

@@ -2,15 +2,12 @@ package check
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/internal/diagnose/host"
+	"stellar.io/stellar/internal/linux/probe"
 )
 
 // CollectFilters reads only what the ports of this network namespace are judged by.
@@ -42,31 +39,11 @@ func ClosedPort(ctx context.Context, from netip.Addr, at netip.AddrPort, tunnelP
 	return fmt.Sprintf("%s: %s", d.Where, d.Rule), d.Fix.String(), nil
 }
 
-const (
-	// knockTimeout is how long another node's port may take to answer, and knockAgain how
-	// long to refuse after its agent was silent.
-	knockTimeout = 3 * time.Second
-	knockAgain   = 1500 * time.Millisecond
-)
+// closedTimeout is how long a node's port may take to refuse a connection after its agent was silent.
+const closedTimeout = 1500 * time.Millisecond
 
-// Knock says why nobody answers at a node-to-node port; the error is nil if somebody does.
-// It is closed if the knock met a firewall, or no host at all: where only the agent is
-// missing, the host refuses.
-func Knock(ctx context.Context, a netip.AddrPort) (closed bool, err error) {
-	d := net.Dialer{Timeout: knockTimeout}
-	c, err := d.DialContext(ctx, "tcp", a.String())
-	if err == nil {
-		return false, c.Close()
-	}
-	e, ok := errors.AsType[net.Error](err)
-	return ok && e.Timeout() || errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ENETUNREACH), err
-}
-
-// Closed reports whether a port is silent that a host without a firewall would refuse,
-// also after the end of ctx.
+// Closed reports whether another node's port neither accepts nor refuses a connection. A firewall then drops the packets,
+// or the host is down. Closed also works after the end of ctx.
 func Closed(ctx context.Context, a netip.AddrPort) bool {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), knockAgain)
-	defer cancel()
-	closed, _ := Knock(ctx, a)
-	return closed
+	return probe.Host().Send(context.WithoutCancel(ctx), probe.TCP{Target: a, Timeout: closedTimeout}).IsLost()
 }

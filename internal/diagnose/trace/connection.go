@@ -1,17 +1,14 @@
 package trace
 
 import (
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
-	"syscall"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/probe"
 )
 
 // WhatConnection labels the hop that tests the TCP port in a trace to NAME:PORT.
@@ -24,27 +21,23 @@ const maxListenersNamed = 8
 // belong to the container's program, so the trace ignores them.
 var engineResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
-// Connection returns the hop that describes an attempt to connect to f.Port on the remote end. err is the result of
-// that attempt. Connection has no side effects.
-func Connection(f *Facts, err error) api.TraceHop {
-	target := netip.AddrPortFrom(f.Remote.Address, f.Port)
-	fix := fmt.Sprintf("look for a firewall that blocks port %d/tcp, on the destination or on the way there", f.Port)
-	netErr, isNetErr := errors.AsType[net.Error](err)
+// Connection returns the hop for a node's attempt to connect to the traced port. It has no side effects.
+func Connection(node string, target netip.AddrPort, result probe.Result) api.TraceHop {
+	fix := fmt.Sprintf("look for a firewall that blocks port %d/tcp, on the destination or on the way there", target.Port())
 	var v verdict
-	switch {
-	case err == nil:
+	switch result.Outcome {
+	case probe.NotSent:
+		return NoConnection(node, target.Port(), result.Err.Error())
+	case probe.Answered:
 		v = fine("%s is open: it accepts a connection", target)
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case probe.Refused:
 		v = broken(cause.PortClosed, "compare the port with the program's configuration", "%s refuses the connection", target)
-	case isNetErr && netErr.Timeout():
+	case probe.Silent:
 		v = broken(cause.PacketsLost, fix, "the connection to %s is dropped: it is neither accepted nor refused", target)
-	default:
-		if callErr, ok := errors.AsType[*os.SyscallError](err); ok {
-			err = callErr.Err
-		}
-		v = broken(cause.PacketsLost, fix, "the connection to %s fails: %v", target, err)
+	case probe.Unreachable:
+		v = broken(cause.PacketsLost, fix, "the connection to %s fails: %v", target, result.Err)
 	}
-	return v.hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
+	return v.hop(node, WhatConnection, fmt.Sprint(target.Port()))
 }
 
 // NoConnection returns a hop that says why the port could not be tested. It has no side effects.

@@ -1,10 +1,11 @@
 package trace
 
 import (
-	"syscall"
+	"net/netip"
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/linux/probe"
 )
 
 func TestProgramsBoundToInterfaces(t *testing.T) {
@@ -26,7 +27,7 @@ func TestProgramsBoundToInterfaces(t *testing.T) {
 	} {
 		var got api.TraceState
 		if listener := BoundListener(f, "stellar0", tt.devices, tt.isNeighbour); listener != nil {
-			got = WithConnection(api.Trace{}, Connection(f, syscall.ECONNREFUSED), listener, nil).Hops[0].State
+			got = WithConnection(api.Trace{}, Connection("", netip.AddrPort{}, probe.Result{Outcome: probe.Refused}), listener, nil).Hops[0].State
 		}
 		if got != tt.want {
 			t.Errorf("%s: the port is %q, want %q", tt.name, got, tt.want)

@@ -11,7 +11,7 @@ import (
 func TestUnansweredPingsLeaveTheVerdictToTheDevice(t *testing.T) {
 	t.Parallel()
 	nas := api.TraceEnd{Kind: api.TraceContainer, Node: "home", Namespace: external.Namespace, Container: "nas"}
-	here := &api.TraceSide{Node: "server", Probe: &api.TraceProbe{Sent: Probes}}
+	here := &api.TraceSide{Node: "server", Probe: &api.TraceProbe{Sent: 20}}
 	pinged := Join(api.TraceEnd{Node: "server"}, nas, here, &api.TraceSide{Node: "home"}, nil)
 	if !ReachesLease(pinged) {
 		t.Fatalf("the trace ends before the device: %+v", pinged.Cause)

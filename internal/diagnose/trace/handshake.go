@@ -3,14 +3,14 @@ package trace
 import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/probe"
 )
 
 // Handshake is the result of a TCP connection between temporary endpoints of two nodes.
 type Handshake struct {
 	Node, Peer string
 	Network    string
-	Unsent     string // why no connection was attempted; empty if one was
-	Err        error
+	Result     probe.Result
 }
 
 // Side wraps h in an api.TraceSide with a single hop. A node sends this as its response when a request sets
@@ -18,10 +18,10 @@ type Handshake struct {
 func (h Handshake) Side() api.TraceSide {
 	v := fine("a TCP connection to node %s passes in network %s", h.Peer, h.Network)
 	switch {
-	case h.Unsent != "":
-		v = doubt(cause.NotProbed, "", "no TCP connection was tried: %s", h.Unsent)
-	case h.Err != nil:
-		v = broken(cause.PacketsLost, cause.FixPacketsLost(h.Peer), "a TCP connection to node %s fails in network %s (%v)", h.Peer, h.Network, h.Err)
+	case h.Result.Outcome == probe.NotSent:
+		v = doubt(cause.NotProbed, "", "no TCP connection was tried: %v", h.Result.Err)
+	case !h.Result.OK():
+		v = broken(cause.PacketsLost, cause.FixPacketsLost(h.Peer), "a TCP connection to node %s fails in network %s (%v)", h.Peer, h.Network, h.Result.Err)
 	}
 	p := &path{f: &Facts{Node: h.Node}}
 	p.add(whatHandshake, h.Peer, v)

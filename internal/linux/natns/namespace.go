@@ -1,7 +1,6 @@
 package natns
 
 import (
-	"context"
 	"errors"
 	"net/netip"
 	"os"
@@ -12,8 +11,8 @@ import (
 
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/internal/linux/rules"
-	"stellar.io/stellar/internal/linux/synprobe"
 )
 
 // table is the name of the nftables table inside a namespace.
@@ -144,16 +143,5 @@ func (t Translation) outdates(f nlx.Flow) bool {
 	return f.ReplySrc.Addr() != f.Dst.Addr()
 }
 
-// Probe connects to a TCP port from inside the namespace, and returns nil if the port accepts the connection. It resets
-// the connection before the handshake's last ACK, so the program at the port sees nothing.
-func (ns *Namespace) Probe(ctx context.Context, to netip.AddrPort) error {
-	dialer := synprobe.Dialer()
-	// For one literal address, the dialer creates its socket on the calling goroutine.
-	return nsx.Do(ns.handle(), func() error {
-		conn, err := dialer.DialContext(ctx, "tcp4", to.String())
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
-}
+// ProbeSource returns the source for probes from inside the namespace. It is valid until Close.
+func (ns *Namespace) ProbeSource() probe.Source { return probe.In(int(ns.handle())) }

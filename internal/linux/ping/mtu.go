@@ -23,10 +23,15 @@ const minMTU = 68
 // ends, it returns what is known to pass by then.
 func (s *Socket) PathMTU(ctx context.Context, o MTUOptions) (int, error) {
 	return search(ctx, o.Expected, func(size int) (passes bool, told int, err error) {
-		err = s.Run(ctx, Options{
+		trying, stop := context.WithCancel(ctx)
+		defer stop()
+		err = s.Run(trying, Options{
 			Target: o.Target, Count: o.Tries, Interval: o.Interval, Wait: o.Wait, Size: size - OverheadTo(o.Target),
 		}, func(r Result) error {
 			passes, told = passes || r.OK(), max(told, r.MTU)
+			if passes {
+				stop()
+			}
 			return nil
 		})
 		return passes, told, err

@@ -1,6 +1,5 @@
 // Package ping sends ICMP echo requests over IPv4 or IPv6, and reports the reply, error or timeout for each. A socket
-// stays in the network namespace in which it was opened. To ping from a container, open the socket in the container's
-// namespace with netsetup.Namespace.Do.
+// stays in the network namespace in which it was opened. Diagnosis uses it through package probe.
 package ping
 
 import (

@@ -15,6 +15,8 @@ type Options struct {
 	Interval time.Duration // between two requests
 	Wait     time.Duration // for the reply to each
 	Size     int           // payload of a request, in bytes
+	// Adaptive sends the next request as soon as all earlier ones have a reply, as `ping -A` does.
+	Adaptive bool
 }
 
 // Result is what came of one request.
@@ -52,6 +54,9 @@ func (s *Socket) Run(ctx context.Context, o Options, each func(Result) error) er
 	for ctx.Err() == nil {
 		now := time.Now()
 		more := o.Count == 0 || r.sent < o.Count
+		if o.Adaptive && r.replies == r.sent {
+			next = now
+		}
 		if more && !now.Before(next) {
 			if err := r.send(now, each); err != nil {
 				return err
@@ -84,6 +89,7 @@ type run struct {
 	socket  *Socket
 	options Options
 	sent    int
+	replies int
 	waiting map[uint16]request // requests without an answer, by their number on the wire
 }
 
@@ -141,5 +147,8 @@ func (r *run) receive(deadline time.Time, each func(Result) error) error {
 		return nil // a second answer, or one that came too late
 	}
 	delete(r.waiting, a.seq)
+	if a.problem == "" {
+		r.replies++
+	}
 	return each(Result{Seq: q.seq, From: a.from, Bytes: a.bytes, TTL: a.ttl, RTT: at.Sub(q.at), Problem: a.problem, MTU: a.mtu})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/linux/probe"
 )
 
 // spec reads "NAME TARGET NETWORK PORTS…".
@@ -100,7 +101,8 @@ func TestParseRefusesBadInput(t *testing.T) {
 
 func TestSummarize(t *testing.T) {
 	t.Parallel()
-	accepted, refused, silent := probeResult{port: 1, answer: Accepted}, probeResult{port: 2, answer: Refused}, probeResult{port: 3}
+	accepted, refused := probeResult{probe.Result{Outcome: probe.Answered}, 1}, probeResult{probe.Result{Outcome: probe.Refused}, 2}
+	silent := probeResult{probe.Result{Outcome: probe.Silent}, 3}
 	for _, c := range []struct {
 		results []probeResult
 		state   api.ExternalState
@@ -111,7 +113,7 @@ func TestSummarize(t *testing.T) {
 		{[]probeResult{silent, accepted}, api.ExternalAnswering, "no reply at TCP port 3"},
 		{[]probeResult{silent, silent}, api.ExternalSilent, "no reply at TCP port 3, 3"},
 		{[]probeResult{refused, silent}, api.ExternalRefusing, "no reply at TCP port 3; connections are refused at TCP port 2"},
-		{[]probeResult{{err: errors.New("no socket")}}, api.ExternalUnknown, "cannot probe: no socket"},
+		{[]probeResult{{Result: probe.Result{Err: errors.New("no socket")}}}, api.ExternalUnknown, "cannot probe: no socket"},
 	} {
 		if state, reason := summarize(c.results); state != c.state || reason != c.reason {
 			t.Errorf("%v: got %s, %q; want %s, %q", c.results, state, reason, c.state, c.reason)

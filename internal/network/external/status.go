@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/probe"
 )
 
 const (
@@ -92,43 +92,20 @@ func (k *Keeper) Status(s Service) Status {
 	return status
 }
 
-// Answer is the result of a probe.
-type Answer uint8
-
-// The results of a probe.
-const (
-	Silent   Answer = iota // There is no reply, or a router reports that the target is unreachable.
-	Refused                // The target, or a firewall, refuses the connection.
-	Accepted               // The target accepts the connection.
-)
-
 // Probe connects to a TCP port of a service's target, in a way that its program does not see. The probe starts in the
 // service's namespace, so it passes the host's firewall as the service's traffic does. It takes at most ProbeTimeout.
-// An error means that no probe was sent.
-func (k *Keeper) Probe(ctx context.Context, s Service, tcpPort uint16) (Answer, error) {
+func (k *Keeper) Probe(ctx context.Context, s Service, tcpPort uint16) probe.Result {
 	ns, err := k.cfg.Mounts.Open(s.Name)
 	if err != nil {
-		return Silent, err
+		return probe.Result{Outcome: probe.NotSent, Err: err}
 	}
 	defer ns.Close()
 	timeout := ProbeTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)/2) // A caller in a hurry, such as shell completion, still gets its answer.
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	err = ns.Probe(ctx, netip.AddrPortFrom(k.cfg.View().destination(s), tcpPort))
-	switch {
-	case err == nil:
-		return Accepted, nil
-	case errors.Is(err, unix.ECONNREFUSED):
-		return Refused, nil
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return Silent, nil
-	case errors.Is(err, unix.EHOSTUNREACH), errors.Is(err, unix.ENETUNREACH):
-		return Silent, nil
-	}
-	return Silent, err
+	target := netip.AddrPortFrom(k.cfg.View().destination(s), tcpPort)
+	return ns.ProbeSource().Send(ctx, probe.TCP{Target: target, Timeout: timeout, Mode: probe.SYNOnly})
 }
 
 // Settings returns the fields of an api.ExternalService that the record determines.
@@ -168,12 +145,12 @@ func (k *Keeper) describe(ctx context.Context, s Service, slots *semaphore.Weigh
 	for i, r := range tcp {
 		results[i].port = r.First
 		if !slots.TryAcquire(1) {
-			results[i].err = errors.New("the node has too many ports to probe them all")
+			results[i].Err = errors.New("the node has too many ports to probe them all")
 			continue
 		}
 		probing.Go(func() {
 			defer slots.Release(1)
-			results[i].answer, results[i].err = k.Probe(ctx, s, r.First)
+			results[i].Result = k.Probe(ctx, s, r.First)
 		})
 	}
 	probing.Wait()
@@ -182,9 +159,8 @@ func (k *Keeper) describe(ctx context.Context, s Service, slots *semaphore.Weigh
 }
 
 type probeResult struct {
-	port   uint16
-	answer Answer
-	err    error
+	probe.Result
+	port uint16
 }
 
 // summarize derives a service's state from the probes of its ports. The reason names the ports that do not answer.
@@ -192,29 +168,35 @@ func summarize(results []probeResult) (state api.ExternalState, reason string) {
 	if len(results) == 0 {
 		return api.ExternalUnknown, "UDP ports are not probed"
 	}
-	ports := map[Answer][]string{}
+	var silent, refused []string
 	var failure error
+	isAnswering := false
 	for _, r := range results {
-		if r.err != nil {
-			failure = r.err
-			continue
+		switch port := strconv.Itoa(int(r.port)); {
+		case r.OK():
+			isAnswering = true
+		case r.IsLost():
+			silent = append(silent, port)
+		case r.Outcome == probe.Refused:
+			refused = append(refused, port)
+		default:
+			failure = r.Err
 		}
-		ports[r.answer] = append(ports[r.answer], strconv.Itoa(int(r.port)))
 	}
 	var reasons []string
 	if failure != nil {
 		state = api.ExternalUnknown
 		reasons = append(reasons, "cannot probe: "+failure.Error())
 	}
-	if list := ports[Silent]; len(list) > 0 {
+	if len(silent) > 0 {
 		state = api.ExternalSilent
-		reasons = append(reasons, "no reply at TCP port "+strings.Join(list, ", "))
+		reasons = append(reasons, "no reply at TCP port "+strings.Join(silent, ", "))
 	}
-	if list := ports[Refused]; len(list) > 0 {
+	if len(refused) > 0 {
 		state = api.ExternalRefusing
-		reasons = append(reasons, "connections are refused at TCP port "+strings.Join(list, ", "))
+		reasons = append(reasons, "connections are refused at TCP port "+strings.Join(refused, ", "))
 	}
-	if len(ports[Accepted]) > 0 {
+	if isAnswering {
 		state = api.ExternalAnswering
 	}
 	return state, strings.Join(reasons, "; ")

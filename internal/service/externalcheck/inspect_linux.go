@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/lan"
 	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/external"
 )
@@ -62,14 +63,14 @@ func (in Inspector) inspectRange(ctx context.Context, f facts, device func() lan
 		return f.unlisted()
 	}
 	if f.ports.Protocol == unix.IPPROTO_TCP {
-		answer, err := in.External.Probe(ctx, f.service, f.ports.First)
-		if err != nil {
-			return f.finding(cause.NotProbed, f.service.AddCommand(), "port %s cannot be probed: %v", f.ports, err)
+		result := in.External.Probe(ctx, f.service, f.ports.First)
+		if result.Outcome == probe.NotSent {
+			return f.finding(cause.NotProbed, f.service.AddCommand(), "port %s cannot be probed: %v", f.ports, result.Err)
 		}
-		if answer == external.Accepted {
+		if result.OK() {
 			return cause.Finding{}
 		}
-		f.refused, f.silent = answer == external.Refused, answer == external.Silent
+		f.refused, f.silent = result.Outcome == probe.Refused, result.IsLost()
 	}
 	switch {
 	case !f.service.OnHost():

@@ -3,13 +3,10 @@ package portadmin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -20,8 +17,8 @@ import (
 	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/portforward"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/internal/linux/procfs"
-	"stellar.io/stellar/internal/linux/synprobe"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service/externalcheck"
@@ -219,14 +216,15 @@ func (in inspection) probeTarget(ctx context.Context) cause.Finding {
 	if r.Protocol != unix.IPPROTO_TCP {
 		return cause.Finding{}
 	}
-	err := probe(ctx, netip.Addr{}, netip.AddrPortFrom(cmp.Or(r.Address, netip.AddrFrom4([4]byte{127, 0, 0, 1})), r.Port))
-	if source := r.ProbeSource(in.listener); err == nil && source.IsValid() {
-		err = probe(ctx, source, netip.AddrPortFrom(r.Machine.Transit, r.TransitPort))
+	local := netip.AddrPortFrom(cmp.Or(r.Address, netip.AddrFrom4([4]byte{127, 0, 0, 1})), r.Port)
+	result := probe.Host().Send(ctx, synProbe(local))
+	if source := r.ProbeSource(in.listener); result.OK() && source.IsValid() {
+		result = probe.Host().From(source).Send(ctx, synProbe(netip.AddrPortFrom(r.Machine.Transit, r.TransitPort)))
 	}
-	if err == nil || errors.Is(err, syscall.ECONNREFUSED) && r.Count > 1 {
+	if result.OK() || result.Outcome == probe.Refused && r.Count > 1 {
 		return cause.Finding{}
 	}
-	return finding(cause.PortSilent, "on node "+r.Machine.Name+": stellar check", "a probe from node %s to %s on node %s fails: %v", r.Node, r.PortForward.Target, r.Machine.Name, err)
+	return finding(cause.PortSilent, "on node "+r.Machine.Name+": stellar check", "a probe from node %s to %s on node %s fails: %v", r.Node, r.PortForward.Target, r.Machine.Name, result.Err)
 }
 
 // probeFromOutside checks whether a hosting provider's firewall blocks the forwarded port. It runs on the target
@@ -241,25 +239,14 @@ func (in inspection) probeFromOutside(ctx context.Context) cause.Finding {
 		return cause.Finding{}
 	}
 	at := netip.AddrPortFrom(in.listener.Public, r.Port)
-	if err := probe(ctx, netip.Addr{}, at); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+	if result := probe.Host().Send(ctx, synProbe(at)); result.IsLost() {
 		return finding(cause.PortSilent, fmt.Sprintf("open port %d/tcp in the firewall of the provider of node %s; then there: stellar check", r.Port, r.Node),
-			"a probe from node %s to %s fails: %v", r.Machine.Name, at, err)
+			"a probe from node %s to %s fails: %v", r.Machine.Name, at, result.Err)
 	}
 	return cause.Finding{}
 }
 
-// probe returns nil if a SYN is answered. The listening program never sees a connection.
-func probe(ctx context.Context, from netip.Addr, to netip.AddrPort) error {
-	d := synprobe.Dialer()
-	d.Timeout = probeTimeout
-	if from.IsValid() {
-		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
-	}
-	conn, err := d.DialContext(ctx, "tcp4", to.String())
-	if errno, ok := errors.AsType[syscall.Errno](err); ok {
-		return errno
-	} else if err != nil {
-		return fmt.Errorf("no answer within %s", probeTimeout)
-	}
-	return conn.Close()
+// synProbe returns a probe whose connection the listening program never sees.
+func synProbe(target netip.AddrPort) probe.TCP {
+	return probe.TCP{Target: target, Timeout: probeTimeout, Mode: probe.SYNOnly}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
@@ -32,7 +33,7 @@ type upstreamHealth struct {
 //
 // A trace's query does not count, because it would make `stellar check` fail on a host whose containers need no resolver.
 func (r *resolver) noteQuery(question []byte, network string) {
-	if control.IsTraceQuery(question) {
+	if probe.IsLookup(question) {
 		return
 	}
 	r.mu.Lock()
