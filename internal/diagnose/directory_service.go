@@ -1,13 +1,13 @@
 package diagnose
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/service/inventory"
 )
 
 // findWithServices resolves a name that the user has typed. Unlike d.find, it also finds a compose service that has no
@@ -92,8 +92,8 @@ func (d directory) canSkipServiceLookup(typed string, at place) bool {
 
 // findInstance resolves the typed name to the most usable of the instances, which all belong to the same service.
 func (d directory) findInstance(typed string, instances []api.ServiceInstance) (place, error) {
-	best := mostUsable(instances)
-	worse := filter(instances, func(s api.ServiceInstance) bool { return usability(s) > usability(best) })
+	best := slices.MinFunc(instances, inventory.CompareUsability)
+	worse := filter(instances, func(s api.ServiceInstance) bool { return inventory.CompareUsability(s, best) > 0 })
 	d.endpoints = filter(d.endpoints, func(e place) bool { return !d.belongsToAny(e, worse) })
 	at, err := d.find(typed)
 	if isNotFound(err) && best.Container != "" {
@@ -161,41 +161,6 @@ func namesService(typed string, s api.ServiceInstance) bool {
 
 // shortIDLength is the number of digits with which engines list a container's ID.
 const shortIDLength = 12
-
-// usability ranks the instances of one service; lower is better. Instances that serve clients come first. The rest are
-// ranked by how well their state explains an outage.
-func usability(s api.ServiceInstance) int {
-	const (
-		healthy = iota
-		unhealthy
-		unknown
-		failed
-		stopped
-		stray
-		absent
-	)
-	switch {
-	case s.Copy == api.CopyStray:
-		return stray
-	case s.State == api.ServiceRunning && s.Problem == nil:
-		return healthy
-	case s.State == api.ServiceRunning:
-		return unhealthy
-	case s.State == api.ServiceUnknown:
-		return unknown
-	case s.State == api.ServiceAbsent:
-		return absent
-	case s.Problem != nil:
-		return failed
-	}
-	return stopped
-}
-
-// mostUsable returns the instance with the best usability rank, or the first such instance in a tie. The list must not
-// be empty.
-func mostUsable(instances []api.ServiceInstance) api.ServiceInstance {
-	return slices.MinFunc(instances, func(a, b api.ServiceInstance) int { return cmp.Compare(usability(a), usability(b)) })
-}
 
 func sameService(a, b api.ServiceInstance) bool {
 	return a.Project == b.Project && a.Service == b.Service

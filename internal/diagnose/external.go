@@ -56,16 +56,19 @@ func (w *tracing) withExternal(ctx context.Context, t api.Trace) api.Trace {
 	return trace.WithExternal(t, side)
 }
 
-// explainDetached replaces the error for an unknown destination if that is an external service without an endpoint.
-func (b *Backend) explainDetached(ctx context.Context, name string, unknown error) error {
-	if api.CodeOf(unknown) != api.CodeNotFound {
+// explainDetached replaces the error for an unknown destination if that is an external service without an endpoint. The
+// error then has the finding of `stellar check`.
+func (b *Backend) explainDetached(ctx context.Context, p *parts, name string, unknown error) error {
+	if !isNotFound(unknown) {
 		return unknown
 	}
 	list, _ := b.node.Services(ctx, "") // The list is empty after an error.
 	for _, s := range list.External {
-		if s.Name == name && s.State == api.ExternalDetached {
-			return api.Errorf(api.CodeConflict, "the external service %s of node %s has no endpoint: %s", s.Name, s.Node, s.Reason).
-				WithHint("`stellar check` prints the fix")
+		if s.Name != name || s.State != api.ExternalDetached {
+			continue
+		}
+		if found := b.externalFindings(ctx, p, s); len(found) > 0 {
+			return api.Errorf(api.CodeConflict, "%s", found[0].Message).WithHint(found[0].Mend)
 		}
 	}
 	return unknown

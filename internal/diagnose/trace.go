@@ -85,7 +85,7 @@ func (b *Backend) traceTo(ctx context.Context, p *parts, d directory, s api.Trac
 	}
 	from, to, err := b.traceEnds(ctx, d, p, s)
 	if err != nil {
-		return api.Trace{}, b.explainDetached(ctx, s.To, err)
+		return api.Trace{}, b.explainDetached(ctx, p, s.To, err)
 	}
 	if down := unavailableServices(to, from); len(down) > 0 {
 		return trace.Unavailable(from.shown(), to.shown(), down...), nil

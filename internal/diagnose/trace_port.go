@@ -118,7 +118,7 @@ func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFi
 	switch {
 	case internal:
 		problem.Message = fmt.Sprintf("%s is only in internal networks, which do not reach the ports of hosts; the fix lets every container of %s out", from.name, from.network)
-		problem.Mend = "stellar network set " + from.network + " --internal=false"
+		problem.Mend = egressFix(from.network)
 	case from.name == f.Container && f.Node == f.TargetNode:
 		problem.Message = fmt.Sprintf("%s runs on node %s, where it does not reach its own forwarded port", from.name, f.Node)
 		problem.Mend = "let it connect to " + f.Destination()

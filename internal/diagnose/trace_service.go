@@ -6,13 +6,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/service/inventory"
 )
-
-// isUnavailable reports whether an instance is known to serve no clients.
-func isUnavailable(s api.ServiceInstance) bool {
-	mayRun := s.State == api.ServiceRunning || s.State == api.ServiceUnknown
-	return !mayRun || s.Copy == api.CopyStray
-}
 
 // unavailableServices returns the compose services for which there is no network path to trace. Such a service either
 // has no network endpoint or serves no clients.
@@ -24,7 +19,7 @@ func unavailableServices(ends ...traceEnd) (services []api.ServiceInstance) {
 			continue
 		}
 		hasEndpoint := end.id != ""
-		if !hasEndpoint || isUnavailable(*end.service) {
+		if !hasEndpoint || inventory.IsUnavailable(*end.service) {
 			services = append(services, *end.service)
 		}
 	}
@@ -43,10 +38,10 @@ func withTargetService(t api.Trace, f api.PortForward, all []api.ServiceInstance
 	if len(targets) == 0 {
 		return t
 	}
-	target := mostUsable(targets)
+	target := slices.MinFunc(targets, inventory.CompareUsability)
 	// Do not blame the service if the port has an unrelated problem, such as a firewall rule or an unreachable agent.
 	serviceExplainsPort := f.Problem == nil || f.Problem.Code == cause.PortForward || f.Problem.Code == cause.PortSilent
-	if isUnavailable(target) && serviceExplainsPort {
+	if inventory.IsUnavailable(target) && serviceExplainsPort {
 		return trace.PortToUnavailable(t, f, target)
 	}
 	return trace.WithServices(t, nil, &target)

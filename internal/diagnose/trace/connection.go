@@ -3,23 +3,16 @@ package trace
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/probe"
+	"stellar.io/stellar/internal/service/listening"
 )
 
 // WhatConnection labels the hop that tests the TCP port in a trace to NAME:PORT.
 const WhatConnection = "tcp port"
-
-// maxListenersNamed is the maximum number of listening sockets that a message lists.
-const maxListenersNamed = 8
-
-// engineResolver is the address of Docker's embedded DNS server inside a container. Sockets on this address do not
-// belong to the container's program, so the trace ignores them.
-var engineResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
 // Connection returns the hop for a node's attempt to connect to the traced port. It has no side effects.
 func Connection(node string, target netip.AddrPort, result probe.Result) api.TraceHop {
@@ -48,57 +41,16 @@ func NoConnection(node string, port uint16, reason string) api.TraceHop {
 // Listener builds the trace step (hop) that shows whether the local container listens on f.Port. sockets lists the
 // container's listening TCP sockets. Listener has no side effects.
 func Listener(f *Facts, sockets []netip.AddrPort) api.TraceHop {
-	target := netip.AddrPortFrom(f.Local.Address, f.Port)
-	listensAtDockerAddress := slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return s.Addr().Unmap() == f.ConnectedAddress && s.Port() == f.Port })
-	if listensAtDockerAddress && !f.IPv6 { // In a connected network, requests are translated to that address.
-		target = netip.AddrPortFrom(f.ConnectedAddress, f.Port)
+	port := listening.Port{Owner: "the container", Protocol: "tcp", Number: f.Port, Addresses: []netip.Addr{f.Local.Address}}
+	if f.ConnectedAddress.IsValid() && !f.IPv6 { // In a connected network, requests are translated to Docker's address.
+		port.Addresses = append(port.Addresses, f.ConnectedAddress)
 	}
-	return listenerVerdict(target, sockets).hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
-}
-
-func listenerVerdict(target netip.AddrPort, sockets []netip.AddrPort) verdict {
-	var atPort, atOtherPorts []netip.AddrPort
-	for _, s := range sockets {
-		addr := s.Addr().Unmap()
-		// A socket at :: also accepts IPv4, unless its program has switched that off.
-		acceptsFamily := addr.Is6() || target.Addr().Is4()
-		isWildcard := addr.IsUnspecified() && acceptsFamily
-		s = netip.AddrPortFrom(addr, s.Port())
-		switch {
-		case addr == engineResolver:
-		case s.Port() != target.Port():
-			atOtherPorts = append(atOtherPorts, s)
-		case s == target || isWildcard:
-			return fine("a program listens on %s", s)
-		default:
-			atPort = append(atPort, s)
-		}
+	result := port.Evaluate(sockets)
+	v := fine("a program listens on %s", result.Socket)
+	if closed := result.Finding; closed.Code != "" {
+		v = broken(closed.Code, closed.Mend, "%s", closed.Message)
 	}
-	wildcard := netip.IPv4Unspecified()
-	if target.Addr().Is6() {
-		wildcard = netip.IPv6Unspecified()
-	}
-	listen := "configure the program to listen on " + netip.AddrPortFrom(wildcard, target.Port()).String()
-	switch {
-	case len(atPort) > 0:
-		return broken(cause.PortClosed, listen, "the program listens only on %s", socketList(atPort))
-	case len(atOtherPorts) > 0:
-		return broken(cause.PortClosed, "connect to a port on which the container listens",
-			"the container listens on %s, and not on port %d", socketList(atOtherPorts), target.Port())
-	}
-	return broken(cause.PortClosed, listen, "the container listens on no TCP port")
-}
-
-func socketList(sockets []netip.AddrPort) string {
-	var names []string
-	for i, s := range slices.Compact(slices.SortedFunc(slices.Values(sockets), netip.AddrPort.Compare)) {
-		if i == maxListenersNamed {
-			names = append(names, "…")
-			break
-		}
-		names = append(names, s.String())
-	}
-	return strings.Join(names, ", ")
+	return v.hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
 }
 
 // WithConnection adds the result of the TCP port test to the trace, as one hop. It has no side effects.

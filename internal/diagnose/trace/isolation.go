@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/service/listening"
 )
 
 // IsIsolated reports whether the isolation of networks breaks a hop of the trace.
@@ -42,7 +43,7 @@ func AnyListener(node string, sockets []netip.AddrPort) *api.TraceHop {
 	if len(ports) == 0 {
 		return nil
 	}
-	v := fine("the destination listens on %s", socketList(reachable))
+	v := fine("the destination listens on %s", listening.List(reachable))
 	if slices.Min(ports) != slices.Max(ports) {
 		v.state = api.TraceUnknown
 	}

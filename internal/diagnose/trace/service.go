@@ -1,12 +1,7 @@
 package trace
 
 import (
-	"fmt"
-
-	"al.essio.dev/pkg/shellescape"
-
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/service/inventory"
 )
 
@@ -58,38 +53,12 @@ func ServiceEnd(s api.ServiceInstance) api.TraceEnd {
 	return api.TraceEnd{Kind: api.TraceContainer, Node: s.Node, Namespace: s.Namespace, Container: s.Container}
 }
 
+// serviceHop returns the hop for a service that has a problem, does not run, or has no address.
 func serviceHop(s api.ServiceInstance) api.TraceHop {
-	return serviceVerdict(s).hop(s.Node, WhatService, s.Project+"/"+s.Service)
-}
-
-// serviceVerdict explains a service that has a problem, does not run, or has no address.
-func serviceVerdict(s api.ServiceInstance) verdict {
-	if p := s.Problem; p != nil {
-		return broken(p.Code, p.Mend, "%s", p.Message)
+	f := inventory.WhyUnavailable(s)
+	v := broken(f.Code, f.Mend, "%s", f.Message)
+	if s.State == api.ServiceUnknown && s.Problem == nil && s.Copy != api.CopyStray {
+		v = unknown("%s", f.Message)
 	}
-	who := fmt.Sprintf("the service %s of project %s", s.Service, s.Project)
-	if s.Copy == api.CopyStray {
-		return broken(cause.ServiceStray, "stellar service ls "+shellescape.Quote(s.Project), "the container of %s on node %s is a stray copy, and is %s", who, s.Node, s.State)
-	}
-	onNode := "on node " + s.Node + ": "
-	up := onNode + "`stellar compose up -d " + shellescape.Quote(s.Service) + "` in the project's directory"
-	logs := inventory.EngineCommand(s, "logs --tail 50")
-	switch s.State {
-	case api.ServiceUnknown:
-		return unknown("the state of %s on node %s is unknown: %s", who, s.Node, s.Reason)
-	case api.ServiceAbsent:
-		return broken(cause.ServiceStopped, up, "%s has no container on node %s", who, s.Node)
-	case api.ServiceCreated:
-		return broken(cause.ServiceStopped, up, "%s has never started on node %s", who, s.Node)
-	case api.ServiceCompleted:
-		return broken(cause.ServiceStopped, onNode+logs, "%s has exited with code 0 on node %s", who, s.Node)
-	case api.ServicePaused:
-		return broken(cause.ServiceStopped, onNode+inventory.EngineCommand(s, "unpause"), "%s is paused on node %s", who, s.Node)
-	case api.ServiceRunning:
-		if s.PlainEngine {
-			return broken(cause.Endpoint, up, "%s runs on node %s, but only in its engine's own networks", who, s.Node)
-		}
-		return broken(cause.Endpoint, onNode+"stellar check", "%s runs on node %s, but has no Stellar address", who, s.Node)
-	}
-	return broken(cause.ServiceStopped, onNode+inventory.EngineCommand(s, "start"), "%s is %s on node %s, where `%s` shows its log", who, s.State, s.Node, logs)
+	return v.hop(s.Node, WhatService, s.Project+"/"+s.Service)
 }

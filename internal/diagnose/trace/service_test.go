@@ -35,15 +35,21 @@ func TestFixOfUnavailableService(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		state          api.ServiceState
+		readiness      api.Readiness
 		namespace, fix string
 	}{
-		{api.ServiceStopped, "moby", "docker start shop-app-1"},
-		{api.ServicePaused, "default", "nerdctl unpause shop-app-1"},
-		{api.ServiceCompleted, "prod", "nerdctl --namespace prod logs --tail 50 shop-app-1"},
-		{api.ServiceAbsent, "", "`stellar compose up -d app` in the project's directory"},
+		{api.ServiceStopped, api.ReplicaNotRunning, "moby", ": docker start shop-app-1"},
+		{api.ServicePaused, api.ReplicaPaused, "default", ": nerdctl unpause shop-app-1"},
+		{api.ServiceCompleted, api.ReplicaFinished, "prod", ": nerdctl --namespace prod logs --tail 50 shop-app-1"},
+		{api.ServiceAbsent, api.ReplicaNotRunning, "", ", in the project's folder: stellar compose up -d app"},
+		{api.ServiceCreated, api.ReplicaNotRunning, "moby", ", in the project's folder: stellar compose up -d app"},
+		{api.ServiceRunning, api.ReplicaReady, "moby", ", this shows the reason: stellar ps -o wide"},
 	} {
-		s := api.ServiceInstance{Project: "shop", Service: "app", Node: "home", Name: "shop-app-1", Namespace: tt.namespace, State: tt.state}
-		if got := Unavailable(api.TraceEnd{}, ServiceEnd(s), s).Cause; got == nil || got.Mend != "on node home: "+tt.fix {
+		s := api.ServiceInstance{
+			Project: "shop", Service: "app", Node: "home", Name: "shop-app-1", Namespace: tt.namespace,
+			State: tt.state, Readiness: tt.readiness,
+		}
+		if got := Unavailable(api.TraceEnd{}, ServiceEnd(s), s).Cause; got == nil || got.Mend != "on node home"+tt.fix {
 			t.Errorf("%s: %+v, want the fix %q", tt.state, got, tt.fix)
 		}
 	}

@@ -67,18 +67,6 @@ func ListensOn(namespace int, addr netip.Addr) (listens bool, err error) {
 	return listens, err
 }
 
-// BoundAddresses returns the local addresses of the sockets that listen on port in a network namespace. protocol is
-// "tcp" or "udp".
-func BoundAddresses(namespace int, protocol string, port uint16) (addrs []netip.Addr, err error) {
-	sockets, err := BoundSockets(namespace, protocol)
-	for _, s := range sockets {
-		if s.Port() == port {
-			addrs = append(addrs, s.Addr())
-		}
-	}
-	return addrs, err
-}
-
 // BoundSockets returns the local addresses of all listening sockets in a network namespace. protocol is "tcp" or "udp".
 func BoundSockets(namespace int, protocol string) (sockets []netip.AddrPort, err error) {
 	err = nsx.Do(netns.NsHandle(namespace), func() error {

@@ -29,8 +29,8 @@ type facts struct {
 	// drop is the host's firewall rule that drops the packets, or nil.
 	drop *firewall.Finding
 
-	// bound holds the addresses of the host's sockets at the port. It is valid only if knowsSockets is true.
-	bound        []netip.Addr
+	// bound holds the host's sockets at the port. It is valid only if knowsSockets is true.
+	bound        []netip.AddrPort
 	knowsSockets bool
 
 	// macvlan is set if the device is silent because it is a container of this node; see ExplainMacvlan.

@@ -79,20 +79,21 @@ func (in Inspector) inspectRange(ctx context.Context, f facts, device func() lan
 			f.macvlan = ExplainMacvlan(ctx, in.Directory, in.Node, f.service.Device, f.service.Network)
 		}
 	case !in.isPublished(f):
-		bound, err := boundAddresses(f.ports)
+		bound, err := boundSockets(f.ports)
 		f.bound, f.knowsSockets, f.drop = bound, err == nil, in.firewallDrop(f, "input")
 	}
 	return f.judge()
 }
 
-// boundAddresses returns the addresses of the host's sockets at the first port of a range.
-func boundAddresses(r external.PortRange) ([]netip.Addr, error) {
+// boundSockets returns the host's sockets at the first port of a range.
+func boundSockets(r external.PortRange) ([]netip.AddrPort, error) {
 	host, err := nsx.Current()
 	if err != nil {
 		return nil, err
 	}
 	defer host.Close()
-	return procfs.BoundAddresses(int(host.Fd()), protocolName(r), r.First)
+	sockets, err := procfs.BoundSockets(int(host.Fd()), protocolName(r))
+	return slices.DeleteFunc(sockets, func(s netip.AddrPort) bool { return s.Port() != r.First }), err
 }
 
 // isPublished reports whether NAT leads the host's port to a container. Such a port needs neither a socket on the host

@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/network/external"
+	"stellar.io/stellar/internal/service/listening"
 )
 
 // finding returns a finding about a service, whose fix is to be applied on the service's node.
@@ -53,16 +54,13 @@ func (f facts) judge() cause.Finding {
 }
 
 func (f facts) judgeProgram() cause.Finding {
-	acceptsDestination := func(a netip.Addr) bool { return a.IsUnspecified() || a.Unmap() == f.destination }
-	mustListen := f.knowsSockets && !f.isRange()
+	port := listening.Port{
+		Owner: "node " + f.node, Protocol: protocolName(f.ports), Number: f.ports.First, Addresses: []netip.Addr{f.destination},
+	}
+	closed := port.Evaluate(f.bound).Finding
 	switch {
-	case mustListen && len(f.bound) == 0:
-		return f.finding(cause.PortClosed, "start the program, or compare the port with its configuration",
-			"no program of node %s listens on port %s", f.node, f.ports)
-	case mustListen && !slices.ContainsFunc(f.bound, acceptsDestination):
-		ipv4First := slices.MinFunc(f.bound, netip.Addr.Compare).Unmap()
-		return f.finding(cause.PortClosed, fmt.Sprintf("configure the program to listen on 0.0.0.0:%d", f.ports.First),
-			"the program listens only on %s", netip.AddrPortFrom(ipv4First, f.ports.First))
+	case closed.Code != "" && f.knowsSockets && !f.isRange():
+		return f.finding(closed.Code, closed.Mend, "%s", closed.Message)
 	case f.drop != nil:
 		return f.dropped(cause.HostFilter)
 	case f.refused && !f.isRange():

@@ -20,9 +20,10 @@ func mustPorts(t *testing.T, text string) external.Ports {
 	return ports
 }
 
-func addresses(texts ...string) (list []netip.Addr) {
+// addresses returns sockets at port 80.
+func addresses(texts ...string) (list []netip.AddrPort) {
 	for _, text := range texts {
-		list = append(list, netip.MustParseAddr(text))
+		list = append(list, netip.AddrPortFrom(netip.MustParseAddr(text), 80))
 	}
 	return list
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
@@ -185,6 +187,8 @@ func whyNotRunning(r api.ServiceInstance) string {
 		return "has exited with code 0"
 	case api.ServiceAbsent:
 		return "has no container"
+	case api.ServiceCreated:
+		return "has never started"
 	default:
 		return "is stopped"
 	}
@@ -198,16 +202,24 @@ func replicaFix(r api.ServiceInstance) string {
 		return cause.FixPeer(r.Node)
 	case r.State == api.ServiceUnknown:
 		return cause.FixPeerAgent(r.Node)
+	case r.Project != "" && (r.State == api.ServiceAbsent || r.State == api.ServiceCreated):
+		return composeUpFix(r)
 	case r.Readiness == api.ReplicaNoAddress:
 		return onNode + ", this shows the reason: stellar ps -o wide"
 	case r.Readiness == api.ReplicaPaused:
 		return onNode + ": " + netmode.UnpauseCommand(r)
 	case r.Readiness == api.ReplicaProbeFails:
 		return onNode + ", repair the program in the container " + r.Name + ", or correct its label stellar.io/ready"
+	case r.Project != "" && r.State == api.ServiceStopped:
+		return onNode + ": " + netmode.StartCommand(r)
 	case r.Readiness == api.ReplicaNotRunning && r.State != api.ServiceRestarting:
 		return onNode + ", start the container, or delete it if you no longer need it: " + netmode.StartCommand(r)
 	case netmode.IsOfCtr(r):
 		return onNode + ", repair the program in the container " + r.Name
 	}
-	return onNode + ": " + EngineCommand(r, "logs --tail 50")
+	return onNode + ": " + engineCommand(r, "logs --tail 50")
+}
+
+func composeUpFix(r api.ServiceInstance) string {
+	return "on node " + r.Node + ", in the project's folder: stellar compose up -d " + shellescape.Quote(r.Service)
 }

@@ -28,7 +28,7 @@ func problemOf(s api.ServiceInstance, all []api.ServiceInstance, placements []ap
 			Mend:    hint.Checked("on node " + s.Node + fix),
 		}
 	}
-	logs := ": " + EngineCommand(s, "logs --tail 50")
+	logs := ": " + engineCommand(s, "logs --tail 50")
 	var dataNodes []string
 	if s.Copy == api.CopyStray {
 		dataNodes = dataNodesOf(s, placements)
@@ -47,7 +47,7 @@ func problemOf(s api.ServiceInstance, all []api.ServiceInstance, placements []ap
 				s.Node, s.Name, cmp.Or(strings.Join(dataNodes, " and "), "another machine")),
 			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s", shellescape.Quote(s.Service)))
 	case s.State == api.ServiceCrashed && s.Reason == directory.ReasonNotStarted:
-		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+EngineCommand(s, "start"))
+		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+engineCommand(s, "start"))
 	case s.State == api.ServiceCrashed:
 		return finding(cause.ServiceCrashed, "has crashed on "+s.Node+exitText(s), logs)
 	case s.State == api.ServiceRestarting:
@@ -112,8 +112,8 @@ func exitText(s api.ServiceInstance) string {
 	return fmt.Sprintf(" (exit code %d)", s.ExitCode)
 }
 
-// EngineCommand returns the docker or nerdctl command line that applies verb to the instance's container. The command
+// engineCommand returns the docker or nerdctl command line that applies verb to the instance's container. The command
 // works in any directory.
-func EngineCommand(s api.ServiceInstance, verb string) string {
+func engineCommand(s api.ServiceInstance, verb string) string {
 	return netmode.EngineCommand(s.Namespace, s.Name, verb)
 }

@@ -14,11 +14,9 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/probe"
-	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service/externalcheck"
@@ -83,7 +81,7 @@ func (in inspection) run(ctx context.Context, listens, hasContainer bool) (found
 		{true, cause.Error, in.setupProblem},
 		{listens && in.query.Client.IsValid(), cause.Error, in.listenerAdmits},
 		{!listens, cause.Error, in.targetAdmits},
-		{hasContainer, cause.Error, in.socket},
+		{hasContainer, cause.Error, in.targetListens},
 		{hasContainer && in.query.Probe, cause.Error, in.externalService},
 		{listens && in.query.Probe, cause.Error, in.probeTarget},
 		{listens && in.query.Probe, cause.Error, in.listenerFirewall},
@@ -153,34 +151,6 @@ func (in inspection) targetAdmits(context.Context) cause.Finding {
 			"node %s refuses clients with the address %s, which belongs to its own LAN", r.Machine.Name, client)
 	}
 	return cause.Finding{}
-}
-
-// socket checks that a program in the container listens on the target port. It skips port ranges, because a program may
-// open those ports on demand.
-func (in inspection) socket(ctx context.Context) cause.Finding {
-	r := in.route
-	all := in.Directory.Endpoints()
-	i := slices.IndexFunc(all, func(e directory.Endpoint) bool { return e.Address == r.Container.Addr && e.PID > 0 })
-	if i < 0 || r.Count > 1 {
-		return cause.Finding{}
-	}
-	ns, err := in.Net.OpenPID(all[i].PID, time.Time{})
-	if err != nil {
-		return cause.Finding{} // The container has exited, which the next inspection reports.
-	}
-	defer ns.Close()
-	ports := forwards.Range(r.PortForward)
-	switch bound, err := procfs.BoundAddresses(ns.FD(), ports.ProtocolName(), r.TargetPort); {
-	case err != nil || slices.ContainsFunc(bound, func(a netip.Addr) bool { return !a.IsLoopback() }):
-		return cause.Finding{}
-	case len(bound) > 0:
-		return finding(cause.PortForward, "let the program listen at 0.0.0.0", "%s listens at port %d only on %s", r.PortForward.Target, r.TargetPort, bound[0])
-	}
-	if found := in.wrongTargetPort(ctx, all[i], ns.FD()); found.Code != "" {
-		return found
-	}
-	return finding(cause.PortForward, "look at the container's log, and compare the port with the program's configuration",
-		"no program of %s listens at port %d/%s", r.PortForward.Target, r.TargetPort, ports.ProtocolName())
 }
 
 // externalService follows the port to the device or the program of the host, if its target is an external service.

@@ -1,11 +1,11 @@
 package portadmin
 
 import (
-	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 )
@@ -23,8 +23,8 @@ func TestCorrectedTargetPort(t *testing.T) {
 		command("2222"):                         {{Protocol: unix.IPPROTO_TCP, HostPort: 222, Container: 2222}},
 		"if you mean port 80: " + command("80"): nil,
 	} {
-		got := targetPortFinding(f, []uint16{80, 2222}, published)
-		if got.Mend != want || !strings.Contains(got.Message, "only at port 80, 2222") {
+		got := withCorrectedPort(cause.Finding{}, f, []uint16{80, 2222}, published)
+		if got.Mend != want {
 			t.Errorf("got %+v, want the fix %q", got, want)
 		}
 	}
