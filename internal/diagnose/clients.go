@@ -79,17 +79,17 @@ func (b *Backend) placeClients(ctx context.Context, p *parts, f *trace.Facts, pl
 func (w *tracing) checkClientEnds(ipv6, probe bool) error {
 	for _, ends := range [][2]*traceEnd{{&w.from, &w.to}, {&w.to, &w.from}} {
 		client, other := ends[0], ends[1]
-		if !client.client {
+		if !client.isClient {
 			continue
 		}
 		if other.Kind == api.TraceHost && other.byName {
-			w.p.View(func(s *ipam.State) { other.Address = reach.SubnetAddress(s, other.id) })
+			w.p.View(func(s *ipam.State) { other.Address = reach.SubnetAddress(s, other.nodeID) })
 		}
 		if ipv6 || !w.p.isClusterAddress(other.Address) {
 			return api.Errorf(api.CodeInvalid, "client %s reaches only IPv4 addresses in the cluster's networks", client.Container)
 		}
 	}
-	if w.from.client && probe {
+	if w.from.isClient && probe {
 		return api.Errorf(api.CodeInvalid, "cannot send probes from client %s", w.from.Container).WithHint("trace without --probe, or in the other direction")
 	}
 	return nil
@@ -97,7 +97,7 @@ func (w *tracing) checkClientEnds(ipv6, probe bool) error {
 
 // shown converts the source or destination to the form in which the trace's result shows it.
 func (e traceEnd) shown() api.TraceEnd {
-	if e.client {
+	if e.isClient {
 		e.Kind, e.Namespace = api.TraceClient, ""
 	}
 	return e.TraceEnd

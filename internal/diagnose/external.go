@@ -97,7 +97,7 @@ func (b *Backend) externalFindings(ctx context.Context, p *parts, s api.External
 	var end traceEnd
 	p.View(func(st *ipam.State) {
 		m, _ := st.NodeByName(s.Node)
-		end = endOn(st, m)
+		end = hostEnd(st, m)
 	})
 	end.TraceEnd = api.TraceEnd{Kind: api.TraceContainer, Node: s.Node, Namespace: external.Namespace, Container: s.Name}
 	report := func(code, message, fix string, caveat api.Caveat) {

@@ -158,7 +158,7 @@ func offlineIPv6(s *ipam.State) check.IPv6 {
 
 // pingTarget returns the IPv6 address to ping. `typed` is the user's argument, and `to` is the container or node to
 // which it resolved.
-func pingTarget(prefix ula.Prefix, typed string, to place) (netip.Addr, error) {
+func pingTarget(prefix ula.Prefix, typed string, to entry) (netip.Addr, error) {
 	if a, err := api.ParseAddress(typed); err == nil {
 		return a, nil
 	}
@@ -173,7 +173,7 @@ func pingTarget(prefix ula.Prefix, typed string, to place) (netip.Addr, error) {
 
 // requireIPv6 returns an error if the container is known to have no IPv6 address. It returns nil if the container's
 // node does not answer, so that the ping is still attempted.
-func (b *Backend) requireIPv6(ctx context.Context, p *parts, at place) error {
+func (b *Backend) requireIPv6(ctx context.Context, p *parts, at entry) error {
 	var problem cause.Finding
 	switch {
 	case at.ref == (api.EndpointRef{}):
@@ -186,7 +186,7 @@ func (b *Backend) requireIPv6(ctx context.Context, p *parts, at place) error {
 	default:
 		ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 		defer cancel()
-		if c, err := p.Relay(ctx, at.node, at.hostPort); err == nil {
+		if c, err := p.Relay(ctx, at.node, at.nodeAddress); err == nil {
 			if e, err := c.Endpoint(ctx, at.ref); err == nil && e.IPv6Reason != "" {
 				problem = check.LacksIPv6(check.NoIPv6{Who: at.name, Name: e.Name, Reason: e.IPv6Reason})
 			}

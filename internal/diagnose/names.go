@@ -49,49 +49,49 @@ func nameError(m zone.Meaning) error {
 	}
 }
 
-// forTarget returns the directory in which to look up the target of d.asker; see withoutNamesakes.
-func (b *Backend) forTarget(d directory, p *parts, typed string) (directory, error) {
-	isContainer := d.asker.ref != api.EndpointRef{}
-	isNode := slices.ContainsFunc(d.nodes, func(n place) bool { return n.name == typed })
+// forTarget returns the table in which to look up the destination of names.source; see withoutNamesakes.
+func (b *Backend) forTarget(names nameTable, p *parts, typed string) (nameTable, error) {
+	source := names.source
+	isOwnHost := source.node == b.id.ID && !source.isContainer() && !source.isClient && source.service == nil
 	switch {
-	case isNode:
-		return d, nil
-	case isContainer && d.asker.address.IsValid():
-		return d.withoutNamesakes(typed, b.meaningOf(p, typed, d.asker.address))
-	case !isContainer && d.asker.node == b.id.ID && !d.asker.client:
-		return d.withoutNamesakes(typed, b.meaningOf(p, typed, netip.Addr{}))
+	case slices.ContainsFunc(names.nodes, func(n entry) bool { return n.name == typed }):
+		return names, nil
+	case source.isContainer() && source.address.IsValid():
+		return names.withoutNamesakes(typed, b.meaningOf(p, typed, source.address))
+	case isOwnHost:
+		return names.withoutNamesakes(typed, b.meaningOf(p, typed, netip.Addr{}))
 	}
-	return d, nil
+	return names, nil
 }
 
-// withoutNamesakes returns a directory without the containers that have the typed name, but that the name does not mean.
+// withoutNamesakes returns a table without the containers that have the typed name, but that the name does not mean.
 // It fails if nothing of that name is left.
-func (d directory) withoutNamesakes(typed string, m zone.Meaning) (directory, error) {
+func (t nameTable) withoutNamesakes(typed string, m zone.Meaning) (nameTable, error) {
 	if !m.IsKnown() {
-		return d, nil
+		return t, nil
 	}
-	d.endpoints = filter(d.endpoints, func(e place) bool { return e.fit(typed) == server.NoFit || m.Includes(e.node, e.ref.Container) })
-	all := d.services
-	d.services = func() []api.ServiceInstance {
+	t.endpoints = filter(t.endpoints, func(e entry) bool { return e.fit(typed) == server.NoFit || m.Includes(e.node, e.ref.Container) })
+	all := t.services
+	t.services = func() []api.ServiceInstance {
 		return filter(all(), func(s api.ServiceInstance) bool {
 			isOwner := func(c zone.Claim) bool {
 				return c.Owner.Project == s.Project && (s.Container == "" || c.Container == "")
 			}
-			isMeant := func(n place) bool { return n.name == s.Node && m.Includes(n.node, s.Container) }
+			isMeant := func(n entry) bool { return n.name == s.Node && m.Includes(n.node, s.Container) }
 			isRecorded := m.Reason == zone.ReasonStopped && slices.ContainsFunc(m.Claims, isOwner)
-			return !namesService(typed, s) || isRecorded || slices.ContainsFunc(d.nodes, isMeant)
+			return !namesService(typed, s) || isRecorded || slices.ContainsFunc(t.nodes, isMeant)
 		})
 	}
-	hasEndpoint := slices.ContainsFunc(d.endpoints, func(e place) bool { return e.fit(typed) != server.NoFit })
-	if hasEndpoint || slices.ContainsFunc(d.services(), func(s api.ServiceInstance) bool { return namesService(typed, s) }) {
-		return d, nil
+	hasEndpoint := slices.ContainsFunc(t.endpoints, func(e entry) bool { return e.fit(typed) != server.NoFit })
+	if hasEndpoint || slices.ContainsFunc(t.services(), func(s api.ServiceInstance) bool { return namesService(typed, s) }) {
+		return t, nil
 	}
-	return d, nameError(m)
+	return t, nameError(m)
 }
 
-// mayBeConnected reports whether the place is a Docker container with an interface that Stellar has added, as in a
+// mayBeConnected reports whether the entry is a Docker container with an interface that Stellar has added, as in a
 // connected network.
-func (p place) mayBeConnected() bool {
-	isDocker := dockerstate.PlainNamespace(p.ref.Namespace) == dockerstate.Namespace
-	return isDocker && !dockerstate.IsBridgeName(p.ref.Ifname)
+func (e entry) mayBeConnected() bool {
+	isDocker := dockerstate.PlainNamespace(e.ref.Namespace) == dockerstate.Namespace
+	return isDocker && !dockerstate.IsBridgeName(e.ref.Ifname)
 }

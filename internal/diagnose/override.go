@@ -8,12 +8,12 @@ import (
 
 // overrideTarget translates a destination that a DNS override covers, such as photos.example.com, into the override's
 // target. It returns any other destination unchanged, and so a container's own name, which DNS prefers too.
-func (p *parts) overrideTarget(d directory, typed string) (target string) {
+func (p *parts) overrideTarget(names nameTable, typed string) (target string) {
 	p.View(func(s *ipam.State) { target = zone.OverrideTarget(s, typed) })
 	if target == typed {
 		return typed
 	}
-	if _, err := d.find(typed); !isNotFound(err) {
+	if _, err := names.find(typed); !isNotFound(err) {
 		return typed
 	}
 	return target

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"syscall"
@@ -15,70 +16,76 @@ func (b *Backend) Ping(ctx context.Context, r api.PingRequest, send func(api.Pin
 	if err != nil {
 		return err
 	}
-	d := b.directory(ctx, p)
-	r.Target = p.overrideTarget(d, r.Target)
-	ipv6, err := usesIPv6(r.IPv6, r.Target)
+	from, to, err := b.findPingEnds(ctx, p, r)
 	if err != nil {
 		return err
-	}
-	from := place{node: b.id.ID}
-	if r.From != "" {
-		if from, err = d.source(r.From); err != nil {
-			return err
-		}
-	}
-	d.asker = from
-	if d, err = b.forTarget(d, p, r.Target); err != nil {
-		return err
-	}
-	to, err := d.target(r.Target)
-	if err != nil {
-		return err
-	}
-	from, to = d.pair(from, to)
-	if ipv6 {
-		if to.address, err = pingTarget(d.prefix, r.Target, to); err != nil {
-			return err
-		}
-		err := b.requireIPv6(ctx, p, from)
-		if err == nil {
-			err = b.requireIPv6(ctx, p, to)
-		}
-		if err != nil {
-			return err
-		}
 	}
 	if from.node != b.id.ID {
 		return p.pingFrom(ctx, from, to, r, send)
 	}
 	source, closeSource := b.openSource(ctx, p, from.ref)
-	s, err := source.EchoSocket(to.address)
+	socket, err := source.EchoSocket(to.address)
 	closeSource()
 	if errors.Is(err, syscall.EAFNOSUPPORT) {
-		return api.Errorf(api.CodeConflict, "cannot ping %s: the kernel of node %s has no IPv6", to.address, b.id.Name).WithHint(enableKernelIPv6)
+		return api.Errorf(api.CodeConflict, "cannot ping %s: the kernel of node %s has no IPv6", to.address, b.id.Name).
+			WithHint(enableKernelIPv6)
 	}
 	if err != nil {
 		return err
 	}
-	defer s.Close()
+	defer socket.Close()
 	start := api.PingStart{Node: b.id.Name, Target: to.name, Address: to.address}
-	if from.ref != (api.EndpointRef{}) {
+	if from.isContainer() {
 		start.From = from.name
 	}
 	if err := send(api.PingMessage{Start: &start}); err != nil {
 		return err
 	}
-	o := ping.Options{Target: to.address, Count: r.Count, Interval: r.Interval, Wait: r.Wait, Size: r.Size}
-	return s.Run(ctx, o, func(got ping.Result) error {
+	options := ping.Options{Target: to.address, Count: r.Count, Interval: r.Interval, Wait: r.Wait, Size: r.Size}
+	return socket.Run(ctx, options, func(got ping.Result) error {
 		return send(api.PingMessage{Reply: &api.PingReply{
 			Seq: got.Seq, From: got.From, Bytes: got.Bytes, TTL: got.TTL, RTT: api.Millis(got.RTT), Problem: got.Problem,
 		}})
 	})
 }
 
+// findPingEnds returns the source and the target of a ping. The target's address is of the family that the request asks for.
+func (b *Backend) findPingEnds(ctx context.Context, p *parts, r api.PingRequest) (from, to entry, err error) {
+	names := b.nameTable(ctx, p)
+	target := p.overrideTarget(names, r.Target)
+	ipv6, err := usesIPv6(r.IPv6, target)
+	if err != nil {
+		return from, to, err
+	}
+	from = entry{node: b.id.ID}
+	if r.From != "" {
+		from, err = names.findSource(r.From)
+	}
+	if err != nil {
+		return from, to, err
+	}
+	names, err = b.forTarget(names.seenFrom(from), p, target)
+	if err != nil {
+		return from, to, err
+	}
+	to, err = names.findTarget(target)
+	if err != nil {
+		return from, to, err
+	}
+	from, to = names.pair(from, to)
+	if !ipv6 {
+		return from, to, nil
+	}
+	to.address, err = pingTarget(names.prefix, target, to)
+	if err != nil {
+		return from, to, err
+	}
+	return from, to, cmp.Or(b.requireIPv6(ctx, p, from), b.requireIPv6(ctx, p, to))
+}
+
 // pingFrom has another node send the requests.
-func (p *parts) pingFrom(ctx context.Context, from, to place, r api.PingRequest, send func(api.PingMessage) error) error {
-	c, err := p.Relay(ctx, from.node, from.hostPort)
+func (p *parts) pingFrom(ctx context.Context, from, to entry, r api.PingRequest, send func(api.PingMessage) error) error {
+	c, err := p.Relay(ctx, from.node, from.nodeAddress)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func (t topology) route(from, to string) route {
 //   - The first network that both containers are in.
 //   - A source network that has been granted access to one of the destination's networks.
 //   - The source's first non-internal network.
-func (t topology) pair(from, to place) (src, dst place) {
+func (t topology) pair(from, to entry) (src, dst entry) {
 	best := isolated + 1
 	for _, f := range from.alternatives() {
 		for _, o := range to.alternatives() {
@@ -69,44 +69,49 @@ func (t topology) pair(from, to place) (src, dst place) {
 	return src, dst
 }
 
-// alternatives returns the places that the user may have meant by p. A container has one endpoint per network, so its
-// name can match several endpoints. If p has no such list, as for a host, the result is p alone.
-func (p place) alternatives() []place {
-	if len(p.endpoints) == 0 {
-		return []place{p}
+// alternatives returns the entries that the user may have meant by e. A container has one endpoint per network, so its
+// name can match several endpoints. If e has no such list, as for a host, the result is e alone.
+func (e entry) alternatives() []entry {
+	if len(e.endpoints) == 0 {
+		return []entry{e}
 	}
-	return p.endpoints
+	return e.endpoints
 }
 
-// byContainer groups endpoints by container, and returns the first working endpoint of each container. The endpoints
-// field of each result lists the container's alternative endpoints.
-func byContainer(all []place) (out []place) {
+// groupByContainer returns one entry for each container: its first working endpoint, with the alternatives in the field
+// endpoints. It omits the endpoints that are down, unless the container has no other.
+func groupByContainer(endpoints []entry) (containers []entry) {
 	type key struct {
 		node                 ipam.NodeID
 		namespace, container string
 	}
-	index := map[key]int{}
-	for _, p := range all {
-		k := key{p.node, p.ref.Namespace, p.ref.Container}
-		if _, ok := index[k]; !ok {
-			index[k], out = len(out), append(out, p)
+	var keys []key
+	groups := map[key][]entry{}
+	for _, e := range endpoints {
+		k := key{e.node, e.ref.Namespace, e.ref.Container}
+		if groups[k] == nil {
+			keys = append(keys, k)
 		}
-		out[index[k]].endpoints = append(out[index[k]].endpoints, p)
+		groups[k] = append(groups[k], e)
 	}
-	for i := range out {
-		list := out[i].endpoints
-		// Sort the endpoints in the order of the container's networks. The position field gives that order, but only
-		// for local endpoints. For another node's endpoints, sort by interface name, with eth2 before eth10.
-		slices.SortStableFunc(list, func(a, b place) int {
-			return cmp.Or(cmp.Compare(a.position, b.position), cmp.Compare(len(a.ref.Ifname), len(b.ref.Ifname)), cmp.Compare(a.ref.Ifname, b.ref.Ifname))
-		})
-		if broken := func(p place) bool { return p.down != "" || !p.address.IsValid() }; slices.ContainsFunc(list, func(p place) bool { return !broken(p) }) {
-			list = slices.DeleteFunc(list, broken)
-		}
-		out[i] = list[0]
-		out[i].endpoints = list
+	for _, k := range keys {
+		group := prefer(groups[k], func(e entry) bool { return e.down == "" && e.address.IsValid() })
+		slices.SortStableFunc(group, compareNetworkOrder)
+		container := group[0]
+		container.endpoints = group
+		containers = append(containers, container)
 	}
-	return out
+	return containers
+}
+
+// compareNetworkOrder sorts a container's endpoints in the order of its networks. Only local endpoints have a position, so
+// another node's are sorted by their interface's name, with eth2 before eth10.
+func compareNetworkOrder(a, b entry) int {
+	return cmp.Or(
+		cmp.Compare(a.position, b.position),
+		cmp.Compare(len(a.ref.Ifname), len(b.ref.Ifname)),
+		cmp.Compare(a.ref.Ifname, b.ref.Ifname),
+	)
 }
 
 // siblingsOf returns the endpoints of e's container that are up, in the order of its networks.

@@ -24,12 +24,12 @@ func addrIn(network string, host byte) netip.Addr {
 
 func TestPair(t *testing.T) {
 	t.Parallel()
-	d := directory{topology: testTopology, nodeName: func(id ipam.NodeID) string { return string(id) }, nodes: []place{{node: "1", name: "alpha", address: netip.MustParseAddr("192.0.2.1")}}}
+	d := nameTable{topology: testTopology, nodeName: func(id ipam.NodeID) string { return string(id) }, nodes: []entry{{node: "1", name: "alpha", address: netip.MustParseAddr("192.0.2.1")}}}
 	add := func(host byte, project, service string, networks ...string) {
 		id := project + "-" + service
 		for i, network := range slices.Backward(networks) {
 			l := ipam.Lease{Addr: addrIn(network, host), Owner: ipam.Owner{Namespace: "default", ID: id, Interface: fmt.Sprint("eth", i)}, Subnet: ipam.SubnetKey{Network: network}}
-			d.endpoints = append(d.endpoints, leasePlace(ipam.Node{ID: "1"}, l, ipam.LeaseNames{Project: project}).withService(service))
+			d.endpoints = append(d.endpoints, leaseEntry(ipam.Node{ID: "1"}, l, ipam.LeaseNames{Project: project}).withService(service))
 		}
 	}
 	add(2, "shop", "proxy", "front", "back")
@@ -50,11 +50,11 @@ func TestPair(t *testing.T) {
 	} {
 		from, to, _ := strings.Cut(ends, " ")
 		var err error
-		if d.asker, err = (directory{endpoints: d.endpoints, nodes: d.nodes}).source(from); err != nil {
+		if d.source, err = (nameTable{endpoints: d.endpoints, nodes: d.nodes}).findSource(from); err != nil {
 			t.Fatal(err)
 		}
-		target, err := d.target(to)
-		src, dst := d.pair(d.asker, target)
+		target, err := d.findTarget(to)
+		src, dst := d.pair(d.source, target)
 		got := src.address.String() + " " + dst.address.String()
 		if err != nil {
 			got = string(api.CodeOf(err))

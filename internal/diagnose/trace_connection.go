@@ -40,7 +40,7 @@ func (w *tracing) withConnection(ctx context.Context, t api.Trace, there *api.Tr
 // requestConnection asks the source's node to open a TCP connection to the destination port, and returns the result as
 // a hop.
 func (w *tracing) requestConnection(ctx context.Context) api.TraceHop {
-	if w.from.Kind == api.TraceOutside || w.from.client {
+	if w.from.Kind == api.TraceOutside || w.from.isClient {
 		return trace.NoConnection(w.to.Node, w.port, "Stellar cannot open a connection from "+w.from.shown().String())
 	}
 	spec, _ := w.specs()

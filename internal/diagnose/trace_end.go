@@ -16,195 +16,190 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// traceEnd is an end, and the node to ask about it.
+// traceEnd is the source or the destination of a trace, together with the node that can inspect it.
 type traceEnd struct {
 	api.TraceEnd
-	id       ipam.NodeID
-	hostPort string     // of the node's port
-	ip       netip.Addr // of the node, on its link
-	byName   bool       // it was named, not given by its address
-	client   bool       // see clientNamespace
-	// service is the compose service of a container, or nil. If the service has no endpoint, id is empty.
-	service *api.ServiceInstance
-	// Of a container without an address: what the agent says of it.
-	state, reason, rejectCode string
+	// These fields are zero for an address outside the cluster, and for a compose service without an endpoint.
+	nodeID      ipam.NodeID
+	nodeAddress string     // the host:port of the node's agent
+	nodeIP      netip.Addr // the node's address on its link
+
+	byName   bool                 // The user has typed a name, so the trace may choose among a host's addresses.
+	isClient bool                 // a laptop or phone; see clientNamespace
+	service  *api.ServiceInstance // a container's compose service, or nil
+	endpoint trace.Endpoint       // the agent's reason why a local container has no address
 }
 
-// hostOf returns the IP address of a node's host:port.
-func hostOf(hostPort string) netip.Addr {
-	a, _ := netip.ParseAddrPort(hostPort) // invalid: the zero address
-	return a.Addr()
-}
-
-// traceEnds finds what an operator has typed: addresses, or names that `stellar ping` takes, too.
-// A container's name stands for its endpoint towards the other end.
-func (b *Backend) traceEnds(ctx context.Context, d directory, p *parts, s api.TraceSpec) (from, to traceEnd, err error) {
-	find := func(ref string) (place, error) {
-		at, err := d.findWithServices(ref)
-		if _, notAddress := api.ParseAddress(ref); notAddress == nil {
-			return at, nil // endAt says what is wrong with it
-		}
-		return at, err
-	}
-	if d.asker, err = find(s.From); err != nil {
-		return from, to, err
-	}
-	if d, err = b.forTarget(d, p, s.To); err != nil {
-		return from, to, err
-	}
-	dst, err := find(s.To)
-	if err != nil {
-		return from, to, err
-	}
-	src, dst := d.pair(d.asker, dst)
-	if from, err = b.traceEnd(ctx, p, s.From, src); err == nil {
-		to, err = b.traceEnd(ctx, p, s.To, dst)
-	}
-	if to.Kind == api.TraceOutside && to.Address == d.askersHost { // The cluster does not know the gateways of Docker's bridges.
-		to = traceEnd{TraceEnd: api.TraceEnd{Kind: api.TraceHost, Node: from.Node, Address: to.Address}, id: from.id, hostPort: from.hostPort, ip: from.ip}
-	}
-	from.service, to.service = d.serviceAt(src), d.serviceAt(dst)
-	return from, to, err
-}
-
-// traceEnd returns the end for ref, which the directory has found at a place.
-func (b *Backend) traceEnd(ctx context.Context, p *parts, ref string, at place) (out traceEnd, err error) {
-	if a, err := api.ParseAddress(ref); err == nil {
-		return p.endAt(ctx, b, a)
-	}
-	if at.service != nil {
-		return traceEnd{TraceEnd: trace.ServiceEnd(*at.service)}, nil
-	}
-	if at.client {
-		return p.endAt(ctx, b, at.address)
-	}
-	p.View(func(s *ipam.State) {
-		if m, ok := s.Node(at.node); ok {
-			out = endOn(s, m)
-			out.TraceEnd, out.byName = api.TraceEnd{Kind: api.TraceHost, Node: m.Name, Address: out.ip}, true
-		}
-	})
-	switch {
-	case out.id == "":
-		return out, api.Errorf(api.CodeNotFound, "node %s of %q is gone", at.node, ref).WithHint("`stellar node ls` lists the nodes")
-	case at.ref != (api.EndpointRef{}):
-		out.Kind, out.Namespace, out.Container, out.Address = api.TraceContainer, at.ref.Namespace, at.ref.Container, at.address
-		out.state, out.reason, out.rejectCode = at.state, at.reason, at.rejectCode
-	case out.id == b.id.ID && !out.Address.IsValid():
-		out.Address = p.Subnet.Gateway()
-	}
-	return out, nil
-}
-
-func endOn(s *ipam.State, m ipam.Node) traceEnd {
-	address := m.Address
+// hostEnd returns a node's host, at the address that it has on its link.
+func hostEnd(s *ipam.State, node ipam.Node) traceEnd {
+	address := node.Address
 	if _, hostPort, ok := strings.Cut(address, "@"); ok {
 		address = hostPort
 	}
-	return traceEnd{id: m.ID, hostPort: address, ip: cmp.Or(s.LinkOf(m), hostOf(address))}
+	ip := cmp.Or(s.LinkOf(node), hostOf(address))
+	return traceEnd{
+		TraceEnd: api.TraceEnd{Kind: api.TraceHost, Node: node.Name, Address: ip},
+		nodeID:   node.ID, nodeAddress: address, nodeIP: ip,
+	}
 }
 
-// isLinkReached reports whether self reaches m at the address that m has on its link.
-func isLinkReached(s *ipam.State, self ipam.NodeID, m ipam.Node) bool {
-	at := dialAddress(s, self, m).Addr()
-	return at == s.LinkOf(m) || at.Is6()
+// hostAt returns the host of e's node, at the given address.
+func (e traceEnd) hostAt(address netip.Addr) traceEnd {
+	return traceEnd{
+		TraceEnd: api.TraceEnd{Kind: api.TraceHost, Node: e.Node, Address: address},
+		nodeID:   e.nodeID, nodeAddress: e.nodeAddress, nodeIP: e.nodeIP,
+	}
 }
 
-// endAt finds who has an address. For one in the cluster's IPv6 prefix, the end has the IPv4 address.
-func (p *parts) endAt(ctx context.Context, b *Backend, a netip.Addr) (out traceEnd, err error) {
-	if v4, mapped := p.prefix().IPv4(a); mapped {
-		if out, err = p.endAt(ctx, b, v4); err == nil && (out.Kind == api.TraceOutside || !p.isClusterAddress(v4)) {
-			err = api.Errorf(api.CodeNotFound, "no container or node has the address %s", a).WithHint("`stellar endpoint ls` lists the containers")
-		}
-		return out, err
+// traceEndOf returns the source or destination for a typed argument and its entry.
+func (b *Backend) traceEndOf(ctx context.Context, p *parts, typed string, e entry) (traceEnd, error) {
+	if address, err := api.ParseAddress(typed); err == nil {
+		return b.traceEndAt(ctx, p, address)
 	}
-	if local := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool { return e.ConnectedAddress == a }); a.IsValid() && len(local) > 0 {
-		a = local[0].Address // Other nodes know a container of a connected network only by its lease.
+	if e.isClient {
+		return b.traceEndAt(ctx, p, e.address)
 	}
-	out.TraceEnd = api.TraceEnd{Kind: api.TraceOutside, Address: a}
+	if e.service != nil {
+		return traceEnd{TraceEnd: trace.ServiceEnd(*e.service)}, nil
+	}
+	var end traceEnd
 	p.View(func(s *ipam.State) {
-		if a.Is6() {
-			if m, ok := s.Node(b.id.ID); ok && hostaddr.InterfaceOf(a) != "" {
-				out = endOn(s, m)
-				out.TraceEnd = api.TraceEnd{Kind: api.TraceHost, Node: m.Name, Address: a}
-			}
-			return
-		}
-		key, inside := s.SubnetOf(a)
-		for m := range s.Nodes() {
-			// The address of a NAT is outside, and a private one behind another NAT is not that node's here.
-			if !m.Removed && s.LinkOf(m) == a && isLinkReached(s, b.id.ID, m) {
-				out = endOn(s, m)
-				out.TraceEnd = api.TraceEnd{Kind: api.TraceHost, Node: m.Name, Address: a}
-				return
-			}
-		}
-		if !inside {
-			return
-		}
-		sub, ok := s.Subnet(key)
-		m, known := s.Node(sub.Node)
-		if !ok || !known || sub.State != ipam.Held {
-			err = api.Errorf(api.CodeNotFound, "no node has the subnet %s of %s", key.Prefix, a).WithHint("`stellar ipam ls` shows the subnets")
-			return
-		}
-		out = endOn(s, m)
-		out.TraceEnd = api.TraceEnd{Kind: api.TraceContainer, Node: m.Name, Address: a}
-		if a == reach.SubnetAddress(s, m.ID) {
-			out.Kind = api.TraceHost
-			return
-		}
-		if l, ok := s.Lease(a); ok {
-			out.Namespace, out.Container = l.Owner.Namespace, l.Owner.ID
-			if out.client = l.Owner.Kind == ipam.OwnerClient; out.client {
-				out.Namespace = clientNamespace
-			}
+		if node, exists := s.Node(e.node); exists {
+			end = hostEnd(s, node)
 		}
 	})
-	if e, ok := p.endpointAt(a); ok && err == nil {
-		out.Namespace, out.Container = e.Key.Namespace, e.Key.ID
+	if end.nodeID == "" {
+		return end, api.Errorf(api.CodeNotFound, "node %s of %q is gone", e.node, typed).
+			WithHint("`stellar node ls` lists the nodes")
 	}
-	if err == nil && out.Kind == api.TraceContainer && out.Container == "" && out.id != b.id.ID {
-		out.Namespace, out.Container = p.dockerAddressOwner(ctx, out)
+	end.byName = true
+	if e.isContainer() {
+		end.Kind, end.Address = api.TraceContainer, e.address
+		end.Namespace, end.Container = e.ref.Namespace, e.ref.Container
+		end.endpoint = trace.Endpoint{State: e.state, Reason: e.reason, RejectCode: e.rejectCode}
+	} else if end.nodeID == b.id.ID && !end.Address.IsValid() {
+		end.Address = p.Subnet.Gateway()
 	}
-	if err == nil && out.Kind == api.TraceContainer && out.Container == "" {
-		return out, api.Errorf(api.CodeNotFound, "no container or node has the address %s", a).WithHint("`stellar ipam show " + a.String() + "` shows its state")
-	}
-	return out, err
+	return end, nil
 }
 
-// dockerAddressOwner asks an end's node which container has its address from Docker, which is not replicated.
+// traceEndAt returns the container, client or host that has an address, or else an end outside the cluster. For an address
+// in the cluster's IPv6 prefix, the result has the corresponding IPv4 address.
+func (b *Backend) traceEndAt(ctx context.Context, p *parts, typed netip.Addr) (traceEnd, error) {
+	address := p.leasedAddress(typed)
+	if ipv4, isMapped := p.prefix().IPv4(typed); isMapped {
+		if !p.isClusterAddress(ipv4) {
+			return traceEnd{}, errUnusedAddress(typed, "`stellar endpoint ls` lists the containers")
+		}
+		address = ipv4
+	}
+	var end traceEnd
+	var err error
+	p.View(func(s *ipam.State) { end, err = ownerOfAddress(s, b.id.ID, address) })
+	if err != nil || end.Kind != api.TraceContainer {
+		return end, err
+	}
+	// Docker's addresses are not replicated, and neither is a provisional lease. Only the container's node knows them.
+	if e, isLocal := p.endpointAt(address); isLocal {
+		end.Namespace, end.Container = e.Key.Namespace, e.Key.ID
+	}
+	if end.Container == "" && end.nodeID != b.id.ID {
+		end.Namespace, end.Container = p.dockerAddressOwner(ctx, end)
+	}
+	if end.Container == "" {
+		return end, errUnusedAddress(address, "`stellar ipam show "+address.String()+"` shows its state")
+	}
+	return end, nil
+}
+
+func errUnusedAddress(address netip.Addr, hint string) error {
+	return api.Errorf(api.CodeNotFound, "no container or node has the address %s", address).WithHint(hint)
+}
+
+// leasedAddress translates Docker's address of a local container in a connected network to its Stellar address, by which
+// other nodes know it. It returns any other address unchanged.
+func (p *parts) leasedAddress(address netip.Addr) netip.Addr {
+	local := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool { return e.ConnectedAddress == address })
+	if len(local) == 0 {
+		return address
+	}
+	return local[0].Address
+}
+
+// ownerOfAddress looks up an address in the replicated state, as the node self sees it. If the address is in a node's
+// subnet but has no lease, the result is a container without a name.
+func ownerOfAddress(s *ipam.State, self ipam.NodeID, address netip.Addr) (traceEnd, error) {
+	if node, found := nodeWithAddress(s, self, address); found {
+		return hostEnd(s, node).hostAt(address), nil
+	}
+	key, isInCluster := s.SubnetOf(address)
+	if address.Is6() || !isInCluster {
+		return traceEnd{TraceEnd: api.TraceEnd{Kind: api.TraceOutside, Address: address}}, nil
+	}
+	subnet, _ := s.Subnet(key)
+	node, hasNode := s.Node(subnet.Node)
+	if !hasNode || subnet.State != ipam.Held {
+		return traceEnd{}, api.Errorf(api.CodeNotFound, "no node has the subnet %s of %s", key.Prefix, address).
+			WithHint("`stellar ipam ls` shows the subnets")
+	}
+	end := hostEnd(s, node).hostAt(address)
+	if address == reach.SubnetAddress(s, node.ID) {
+		return end, nil
+	}
+	lease, _ := s.Lease(address)
+	end.Kind, end.Namespace, end.Container = api.TraceContainer, lease.Owner.Namespace, lease.Owner.ID
+	if lease.Owner.Kind == ipam.OwnerClient {
+		end.isClient, end.Namespace = true, clientNamespace
+	}
+	return end, nil
+}
+
+// nodeWithAddress returns the node that self reaches at an address of that node's link. The address of a NAT belongs to no
+// node, and neither does a private address behind another NAT. Of IPv6 addresses, only this host's own are known.
+func nodeWithAddress(s *ipam.State, self ipam.NodeID, address netip.Addr) (ipam.Node, bool) {
+	if address.Is6() {
+		node, exists := s.Node(self)
+		return node, exists && hostaddr.InterfaceOf(address) != ""
+	}
+	for node := range s.Nodes() {
+		if node.Removed || s.LinkOf(node) != address {
+			continue
+		}
+		if dialed := dialAddress(s, self, node).Addr(); dialed == address || dialed.Is6() {
+			return node, true
+		}
+	}
+	return ipam.Node{}, false
+}
+
+// dockerAddressOwner asks another node which of its containers has an address from Docker. The results are empty if none
+// has, or if the node does not answer.
 func (p *parts) dockerAddressOwner(ctx context.Context, end traceEnd) (namespace, container string) {
 	ctx, cancel := context.WithTimeout(ctx, membership.RelayTimeout)
 	defer cancel()
-	c, err := p.Relay(ctx, end.id, end.hostPort)
+	c, err := p.Relay(ctx, end.nodeID, end.nodeAddress)
 	if err != nil {
 		return "", ""
 	}
-	list, _ := c.Endpoints(ctx, "") // none after an error
+	list, _ := c.Endpoints(ctx, "") // The list is empty after an error.
 	if i := slices.IndexFunc(list, func(e api.Endpoint) bool { return e.DockerAddress == end.Address }); i >= 0 {
 		return list[i].Namespace, list[i].Container
 	}
 	return "", ""
 }
 
-func (p *parts) isClusterAddress(a netip.Addr) bool {
-	_, inside := p.networkOf(a)
+func (p *parts) isClusterAddress(address netip.Addr) bool {
+	_, inside := p.networkOf(address)
 	return inside
 }
 
-// endpointAt returns this node's endpoint with an address.
-func (p *parts) endpointAt(a netip.Addr) (agent.Endpoint, bool) {
-	var other agent.Endpoint
-	found := false
-	for _, e := range p.Directory.Endpoints() {
-		if e.Address != a && e.DockerAddress != a {
-			continue
-		}
-		if e.PID > 0 && e.State != agent.StateShared {
-			return e, true
-		}
-		other, found = e, true
+// endpointAt returns this node's endpoint with a Stellar address or a Docker address. If several containers share the
+// address, it prefers the running one that owns the interface.
+func (p *parts) endpointAt(address netip.Addr) (agent.Endpoint, bool) {
+	all := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool { return e.Address == address || e.DockerAddress == address })
+	all = prefer(all, func(e agent.Endpoint) bool { return e.PID > 0 && e.State != agent.StateShared })
+	if len(all) == 0 {
+		return agent.Endpoint{}, false
 	}
-	return other, found
+	return all[0], true
 }

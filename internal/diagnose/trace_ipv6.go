@@ -20,7 +20,7 @@ func (w *tracing) useIPv6() (err error) {
 	w.p.View(func(s *ipam.State) {
 		for _, end := range []*traceEnd{&w.from, &w.to} {
 			if end.Kind == api.TraceHost && (end.byName || end.Address.Is4()) {
-				end.Address = reach.SubnetAddress(s, end.id)
+				end.Address = reach.SubnetAddress(s, end.nodeID)
 			}
 			end.Address = cmp.Or(prefix.Addr(end.Address), end.Address)
 			if !end.Address.IsValid() {

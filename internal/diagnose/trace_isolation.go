@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -29,12 +28,12 @@ type isolatedEnds struct {
 
 // withIsolationFix gives a trace between isolated networks the narrowest fix, and says what else that fix opens. from
 // and to are the ends with their IPv4 addresses.
-func (w *tracing) withIsolationFix(ctx context.Context, d directory, t api.Trace, from, to traceEnd) api.Trace {
+func (w *tracing) withIsolationFix(ctx context.Context, names nameTable, t api.Trace, from, to traceEnd) api.Trace {
 	if !trace.IsIsolated(t) {
 		return t
 	}
 	ends := isolatedEnds{from: from, to: to, port: w.port}
-	w.p.View(func(s *ipam.State) { ends.onServer = onServer(s, from.id) })
+	w.p.View(func(s *ipam.State) { ends.onServer = onServer(s, from.nodeID) })
 	source, _ := w.p.networkOf(from.Address)
 	ends.fromNetwork = source.Name
 	if to.Kind == api.TraceContainer {
@@ -46,7 +45,7 @@ func (w *tracing) withIsolationFix(ctx context.Context, d directory, t api.Trace
 		side, _ := w.ask(ctx, w.to, spec) // Without an answer, the fix asks the user for the port.
 		ends.listener = side.Port
 	}
-	note, fix := d.isolationFix(ends)
+	note, fix := names.isolationFix(ends)
 	return trace.WithIsolationFix(t, note, fix)
 }
 
@@ -73,13 +72,13 @@ func serverFor(s *ipam.State, node ipam.NodeID) (name string) {
 }
 
 // isolationFix returns a note for the user, and the fix.
-func (d directory) isolationFix(e isolatedEnds) (note, fix string) {
+func (t nameTable) isolationFix(e isolatedEnds) (note, fix string) {
 	if e.toNetwork == "" {
-		note = fmt.Sprintf("the fix lets all of network %s connect to the outside (%s)", e.fromNetwork, d.otherMembers(e.fromNetwork, e.from))
+		note = fmt.Sprintf("the fix lets all of network %s connect to the outside (%s)", e.fromNetwork, t.otherMembers(e.fromNetwork, e.from))
 		return note, e.onServer + egressFix(e.fromNetwork)
 	}
-	if network := plainnet.Shared(d.networksOf(e.from), d.networksOf(e.to)); network != "" {
-		return d.sharedNetworkFix(e, network)
+	if network := plainnet.Shared(t.networksOf(e.from), t.networksOf(e.to)); network != "" {
+		return t.sharedNetworkFix(e, network)
 	}
 	port := e.port
 	if l := e.listener; l != nil {
@@ -89,7 +88,7 @@ func (d directory) isolationFix(e isolatedEnds) (note, fix string) {
 		}
 	}
 	note = fmt.Sprintf("the grant lets every member of network %s (%s) reach this port of every member of network %s (%s)",
-		e.fromNetwork, d.otherMembers(e.fromNetwork, e.from), e.toNetwork, d.otherMembers(e.toNetwork, e.to))
+		e.fromNetwork, t.otherMembers(e.fromNetwork, e.from), e.toNetwork, t.otherMembers(e.toNetwork, e.to))
 	return note, e.onServer + grantFix(e.fromNetwork, e.toNetwork, port)
 }
 
@@ -104,13 +103,13 @@ func grantFix(from, to string, port uint16) string {
 }
 
 // sharedNetworkFix is the fix for two containers that need no grant, because both belong to the given network.
-func (d directory) sharedNetworkFix(e isolatedEnds, network string) (note, fix string) {
+func (t nameTable) sharedNetworkFix(e isolatedEnds, network string) (note, fix string) {
 	for _, end := range []traceEnd{e.from, e.to} {
-		if !d.addressIn(network, end).IsValid() {
+		if !t.addressIn(network, end).IsValid() {
 			return fmt.Sprintf("both containers belong to network %s, but %s has no working address there", network, end.shown()), "on node " + end.Node + ": stellar check"
 		}
 	}
-	from, to := d.addressIn(network, e.from), d.addressIn(network, e.to)
+	from, to := t.addressIn(network, e.from), t.addressIn(network, e.to)
 	return fmt.Sprintf("both containers are in network %s, and need no grant there", network),
 		fmt.Sprintf("let the client use the destination's name in network %s; to test that path: %s", network, traceCommand(from, to, e.port))
 }
@@ -122,17 +121,17 @@ func traceCommand(from, to netip.Addr, port uint16) string {
 	return fmt.Sprintf("stellar trace %s %s", from, netip.AddrPortFrom(to, port))
 }
 
-// isEnd reports whether a place is one of an end's endpoints, or the client at that end.
-func (p place) isEnd(end traceEnd) bool {
-	if p.client {
-		return p.address == end.Address
+// isEnd reports whether an entry is one of an end's endpoints, or the client at that end.
+func (e entry) isEnd(end traceEnd) bool {
+	if e.isClient {
+		return e.address == end.Address
 	}
-	return p.node == end.id && p.ref.Namespace == end.Namespace && p.ref.Container == end.Container
+	return e.node == end.nodeID && e.ref.Namespace == end.Namespace && e.ref.Container == end.Container
 }
 
 // networksOf returns the networks that an end belongs to, even if it has no address in them.
-func (d directory) networksOf(end traceEnd) (networks []string) {
-	for _, p := range slices.Concat(d.endpoints, d.clients) {
+func (t nameTable) networksOf(end traceEnd) (networks []string) {
+	for _, p := range slices.Concat(t.endpoints, t.clients) {
 		if p.isEnd(end) && p.network != "" {
 			networks = append(networks, p.network)
 		}
@@ -144,8 +143,8 @@ func (d directory) networksOf(end traceEnd) (networks []string) {
 }
 
 // addressIn returns an end's working address in a network, or the zero address.
-func (d directory) addressIn(network string, end traceEnd) netip.Addr {
-	for _, p := range slices.Concat(d.endpoints, d.clients) {
+func (t nameTable) addressIn(network string, end traceEnd) netip.Addr {
+	for _, p := range slices.Concat(t.endpoints, t.clients) {
 		if p.isEnd(end) && p.network == network && p.down == "" {
 			return p.address
 		}
@@ -154,11 +153,11 @@ func (d directory) addressIn(network string, end traceEnd) netip.Addr {
 }
 
 // otherMembers names the containers and clients of a network besides one end.
-func (d directory) otherMembers(network string, end traceEnd) string {
+func (t nameTable) otherMembers(network string, end traceEnd) string {
 	var names []string
-	for _, p := range slices.Concat(d.endpoints, d.clients) {
+	for _, p := range slices.Concat(t.endpoints, t.clients) {
 		if p.network == network && !p.isEnd(end) {
-			names = append(names, p.shortName()+" on "+d.nodeName(p.node))
+			names = append(names, p.shortName()+" on "+t.nodeName(p.node))
 		}
 	}
 	if len(names) == 0 {
@@ -166,15 +165,6 @@ func (d directory) otherMembers(network string, end traceEnd) string {
 	}
 	slices.Sort(names)
 	return "also " + listNames(slices.Compact(names))
-}
-
-// shortName returns the name by which users know a container or a client.
-func (p place) shortName() string {
-	var dnsName string
-	if len(p.dnsNames) > 0 {
-		dnsName, _, _ = strings.Cut(p.dnsNames[0], ".")
-	}
-	return cmp.Or(p.called, dnsName, p.name)
 }
 
 // listNames joins the first few names, and counts the others.

@@ -12,13 +12,13 @@ import (
 
 func TestIsolationFix(t *testing.T) {
 	t.Parallel()
-	d := dockerDirectory(
+	d := dockerNames(
 		dockerService("diary", "app", "server", []string{"edge"}, nil),
 		dockerService("diary", "db", "home", []string{"back"}, nil),
 		dockerService("blog", "web", "server", []string{"edge"}, nil),
 		dockerService("diary", "api", "home", []string{"back", "edge"}, nil),
 	)
-	d.clients = []place{{node: "server", name: "client:laptop", network: "edge", client: true, address: netip.MustParseAddr("10.64.0.9")}}
+	d.clients = []entry{{node: "server", name: "client:laptop", network: "edge", client: true, address: netip.MustParseAddr("10.64.0.9")}}
 	endAt := func(i int) traceEnd {
 		e := d.endpoints[i]
 		return traceEnd{id: e.node, TraceEnd: api.TraceEnd{Kind: api.TraceContainer, Node: string(e.node), Namespace: "moby", Container: e.ref.Container, Address: e.address}}
@@ -63,7 +63,7 @@ func TestOnServer(t *testing.T) {
 		t.Fatalf("register a node: %v, %+v", err, out.Results)
 	}
 	if got := onServer(s, idOf("b")); got != "" {
-		t.Errorf("a server is sent elsewhere: %q", got)
+		t.Errorf("a server is sent remoteEndpoints: %q", got)
 	}
 	if got := onServer(s, idOf("e")); got != "on node a: " {
 		t.Errorf("a node gets the prefix %q", got)

@@ -37,7 +37,7 @@ func (b *Backend) meansProgramOfHost(ctx context.Context, p *parts, node, host, 
 	if _, err := portadmin.Find(forwarding.Ports, node, port); api.CodeOf(err) != api.CodeNotFound {
 		return false
 	}
-	end, err := p.endAt(ctx, b, address)
+	end, err := b.traceEndAt(ctx, p, address)
 	return err == nil && end.Kind == api.TraceOutside
 }
 

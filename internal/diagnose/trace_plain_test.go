@@ -20,15 +20,15 @@ func dockerService(project, service, node string, networks, plain []string) plai
 	}
 }
 
-// dockerDirectory returns the directory of the node "server". Each running container has an endpoint in each of its
+// dockerNames returns the name table of the node "server". Each running container has an endpoint in each of its
 // Stellar networks, at the addresses 10.64.0.1, 10.64.0.2 and so on.
-func dockerDirectory(containers ...plainnet.Container) directory {
+func dockerNames(containers ...plainnet.Container) nameTable {
 	var services []api.ServiceInstance
-	d := directory{
-		preferred: "server", nodeName: func(id ipam.NodeID) string { return string(id) },
-		services: func() []api.ServiceInstance { return services }, containers: func() plainnet.Containers { return containers },
+	d := nameTable{
+		localNode: "server", source: entry{node: "server"}, nodes: []entry{{name: "server", node: "server"}, {name: "home", node: "home"}},
+		nodeName: func(id ipam.NodeID) string { return string(id) }, serves: func(network, _ string) bool { return network != "" },
+		services: func() []api.ServiceInstance { return services }, reports: func() netmode.View { return netmode.View{Containers: containers} },
 	}
-	d.modes = func() netmode.View { return netmode.View{Containers: containers} }
 	address := netip.MustParseAddr("10.64.0.0")
 	for _, c := range containers {
 		if len(c.Networks) == 0 {
@@ -45,7 +45,7 @@ func dockerDirectory(containers ...plainnet.Container) directory {
 		for _, network := range c.Networks {
 			address = address.Next()
 			ref := api.EndpointRef{Namespace: c.Namespace, Container: c.Container, Ifname: "stellar0"}
-			at := place{node: ipam.NodeID(c.Node), ref: ref, name: ref.String(), called: c.Name, project: c.Project, network: network, address: address}
+			at := entry{node: ipam.NodeID(c.Node), ref: ref, name: ref.String(), engineName: c.Name, project: c.Project, network: network, address: address}
 			d.endpoints = append(d.endpoints, at.withService(c.Service))
 		}
 	}
@@ -80,7 +80,8 @@ func TestTracePlain(t *testing.T) {
 		{"networks that are meant to be apart", []plainnet.Container{app, dockerService("diary", "db", "home", []string{"diary-back"}, nil)}, "db", ""},
 		{"an outside address", []plainnet.Container{app, db}, "203.0.113.7", ""},
 	} {
-		got, ok := dockerDirectory(tt.containers...).tracePlain("app", tt.to)
+		d := dockerNames(tt.containers...)
+		got, ok := d.tracePlain(d.sourceArgument("app"), tt.to)
 		isRight := ok == (tt.want != "") && strings.Contains(got.Unjudged, tt.want)
 		if got.Cause != nil {
 			isRight = got.Cause.Mend == tt.want
@@ -93,9 +94,9 @@ func TestTracePlain(t *testing.T) {
 
 func TestSourceOutsideTheCluster(t *testing.T) {
 	t.Parallel()
-	d := dockerDirectory(dockerService("diary", "app", "server", nil, []string{"diary_default"}))
-	_, err := d.findWithServices("app")
-	if err = d.refuseOutside(d.sourceEnd("app"), typedEnd{}, 0, api.Trace{}, err, servesAll); err == nil || !strings.Contains(err.Error(), "diary-app-1 on node server is in no Stellar network") {
+	d := dockerNames(dockerService("diary", "app", "server", nil, []string{"diary_default"}))
+	r := requestFrom(d, "app")
+	if err := r.explainOutside(argument{}, api.Trace{}, r.from.err); err == nil || !strings.Contains(err.Error(), "diary-app-1 on node server is in no Stellar network") {
 		t.Errorf("the error is %v", err)
 	}
 }
@@ -108,18 +109,18 @@ func TestOwnMachineBeforeNamesake(t *testing.T) {
 	crashed.Running = false
 	for _, tt := range []struct {
 		name       string
-		asker      place
+		source     entry
 		containers []plainnet.Container
 		want       string
 	}{
-		{"a source", place{}, []plainnet.Container{other, own}, "server"},
-		{"a source in stacks of one name", place{}, []plainnet.Container{dockerService("diary", "app", "home", edge, nil), own}, "server"},
-		{"a source that has crashed", place{}, []plainnet.Container{other, crashed}, "server"},
-		{"a host's destination", place{name: "server", node: "server"}, []plainnet.Container{other, own}, "server"},
-		{"a destination in the source's project", place{name: "web", project: "blog", network: "edge"}, []plainnet.Container{other, own}, "home"},
+		{"a source", entry{node: "server"}, []plainnet.Container{other, own}, "server"},
+		{"a source in stacks of one name", entry{node: "server"}, []plainnet.Container{dockerService("diary", "app", "home", edge, nil), own}, "server"},
+		{"a source that has crashed", entry{node: "server"}, []plainnet.Container{other, crashed}, "server"},
+		{"a host's destination", entry{name: "server", node: "server"}, []plainnet.Container{other, own}, "server"},
+		{"a destination in the source's project", entry{name: "web", project: "blog", network: "edge"}, []plainnet.Container{other, own}, "home"},
 	} {
-		d := dockerDirectory(tt.containers...)
-		d.asker = tt.asker
+		d := dockerNames(tt.containers...)
+		d.source = tt.source
 		at, err := d.findWithServices("app")
 		got := string(at.node)
 		if at.service != nil {

@@ -3,7 +3,6 @@ package diagnose
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -11,18 +10,13 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/network/forwards"
+	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/ipam"
 )
 
-// splitPort parses NAME:PORT or [IPV6]:PORT. It returns false for a plain name and for a plain IPv6 address.
-func splitPort(to string) (host, port string, ok bool) {
-	host, port, err := net.SplitHostPort(to)
-	return host, port, err == nil
-}
-
 // nodeCalled looks up a node by its name, its LAN address or its public address, and returns the node's name.
-func (p *parts) nodeCalled(d directory, host string) (node string, ok bool) {
+func (p *parts) nodeCalled(names nameTable, host string) (node string, ok bool) {
 	_, forwarding := p.Forwards.Routes()
 	address, err := api.ParseAddress(host)
 	isAddress := err == nil
@@ -31,8 +25,8 @@ func (p *parts) nodeCalled(d directory, host string) (node string, ok bool) {
 			return m.Name, true
 		}
 	}
-	for _, n := range d.nodes {
-		hasAddress := isAddress && hostOf(n.hostPort) == address
+	for _, n := range names.nodes {
+		hasAddress := isAddress && hostOf(n.nodeAddress) == address
 		if hasAddress || n.name == host {
 			return n.name, true
 		}
@@ -40,56 +34,62 @@ func (p *parts) nodeCalled(d directory, host string) (node string, ok bool) {
 	return "", false
 }
 
-// tracePort traces a client's connection through a forwarded port.
-func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from, node, port string) (api.Trace, error) {
-	var at place
-	client, err := api.ParseAddress(from)
-	if err != nil {
-		if at, err = names.findWithServices(from); err != nil {
-			return api.Trace{}, err
-		}
-		if down := unavailableServices(traceEnd{id: at.node, service: names.serviceAt(at)}); len(down) > 0 {
-			return trace.Unavailable(trace.ServiceEnd(down[0]), api.TraceEnd{Kind: api.TraceHost, Node: node}, down...), nil
-		}
-		if err := at.checkSource(); err != nil {
-			return api.Trace{}, err
-		}
-		if i := slices.IndexFunc(at.endpoints, func(e place) bool { return !p.Networks.Internal(e.network) }); i >= 0 {
-			at = at.endpoints[i]
-		}
-		client = at.address
+// tracePort traces the source's connection through a forwarded port.
+func (r traceRequest) tracePort(ctx context.Context, node, port string) (api.Trace, error) {
+	if r.from.err != nil {
+		return api.Trace{}, r.from.err
 	}
-	if client.Is6() {
+	if address, err := api.ParseAddress(r.from.name); err == nil {
+		return r.tracePortFrom(ctx, entry{address: address}, node, port)
+	}
+	from := r.from.entry
+	if s := r.names.serviceOf(from); s != nil && (from.service != nil || inventory.IsUnavailable(*s)) {
+		return trace.Unavailable(trace.ServiceEnd(*s), api.TraceEnd{Kind: api.TraceHost, Node: node}, *s), nil
+	}
+	if err := from.checkSource(); err != nil {
+		return api.Trace{}, err
+	}
+	hasWayOut := func(e entry) bool { return !r.p.Networks.Internal(e.network) }
+	if i := slices.IndexFunc(from.endpoints, hasWayOut); i >= 0 {
+		from = from.endpoints[i]
+	}
+	return r.tracePortFrom(ctx, from, node, port)
+}
+
+// tracePortFrom builds the trace from the port's status in `stellar port ls`, as it applies to one client.
+func (r traceRequest) tracePortFrom(ctx context.Context, from entry, node, port string) (api.Trace, error) {
+	if from.address.Is6() {
 		return api.Trace{}, api.Errorf(api.CodeInvalid, "forwarded ports serve IPv4 clients only")
 	}
-	_, d := p.Forwards.Routes()
-	query, seenAs := api.PortForwardQuery{Probe: true, Client: client}, ""
+	_, d := r.p.Forwards.Routes()
+	query, seenAs := api.PortForwardQuery{Probe: true, Client: from.address}, ""
 	stored, _ := portadmin.Find(d.Ports, node, port) // A missing port is reported below.
-	isVisitor := at.isContainerOn(d.ByName(node).ID) && d.IsVisitor(stored, p.networksAtHost(at))
-	if !isVisitor && stored.AllowFrom != "" && at.node != "" {
-		query.Client, seenAs = addressAtListener(d, at, stored)
+	isOnListener := from.isContainer() && from.node == d.ByName(node).ID
+	isVisitor := isOnListener && d.IsVisitor(stored, r.p.networksAtHost(from))
+	if !isVisitor && stored.AllowFrom != "" && from.node != "" {
+		query.Client, seenAs = addressAtListener(d, from, stored)
 	}
-	all, err := b.node.PortForwards(ctx, query)
+	all, err := r.b.node.PortForwards(ctx, query)
 	if err != nil {
 		return api.Trace{}, err
 	}
-	_, d = p.Forwards.Routes() // The query has waited for the latest ports.
-	want, err := portadmin.Find(d.Ports, node, port)
-	i := slices.IndexFunc(all, func(f api.PortForward) bool { return portadmin.Is(f, want) })
+	_, d = r.p.Forwards.Routes() // The query has waited for the latest ports.
+	stored, err = portadmin.Find(d.Ports, node, port)
+	i := slices.IndexFunc(all, func(f api.PortForward) bool { return portadmin.Is(f, stored) })
 	if err != nil || i < 0 {
 		return api.Trace{}, api.Errorf(api.CodeNotFound, "node %.64s does not forward port %.48s", node, port).
 			WithHint("`stellar port ls` lists the forwarded ports; for a published port, trace to its container")
 	}
 	f := all[i]
-	problem := containerProblem(at, p.Networks.Internal(at.network), f)
+	problem := containerProblem(from, r.p.Networks.Internal(from.network), f)
 	if problem == nil && isVisitor {
-		problem = visitorProblem(at, d.ByName(node).InternetAddress(), f)
+		problem = visitorProblem(from, d.ByName(node).InternetAddress(), f)
 	}
 	if problem != nil {
 		f.Problem = problem
-		return trace.Port(client, f), nil
+		return trace.Port(from.address, f), nil
 	}
-	t := withTargetService(trace.Port(client, f), f, names.services())
+	t := withTargetService(trace.Port(from.address, f), f, r.names.services())
 	if seenAs != "" {
 		return trace.WithUnknownClient(t, f, seenAs), nil
 	}
@@ -98,7 +98,7 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from
 
 // addressAtListener returns the address under which the listening node sees a container or a node that dials the
 // listener's own address. If that address is not known, it returns a description instead.
-func addressAtListener(d forwards.Directory, from place, f ipam.PortForward) (client netip.Addr, description string) {
+func addressAtListener(d forwards.Directory, from entry, f ipam.PortForward) (client netip.Addr, description string) {
 	source, listener := d.ByID(from.node), f.Node
 	switch {
 	case source.Name == listener && f.Private && from.mayBeConnected():
@@ -113,7 +113,7 @@ func addressAtListener(d forwards.Directory, from place, f ipam.PortForward) (cl
 
 // containerProblem explains why this particular container cannot reach a forwarded port. It returns nil if the
 // container reaches the port like any other client.
-func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFinding {
+func containerProblem(from entry, internal bool, f api.PortForward) *api.CheckFinding {
 	problem := api.CheckFinding{Severity: api.SeverityError, Code: cause.PortForward, Node: f.Node, Subject: from.name}
 	switch {
 	case internal:
@@ -130,7 +130,7 @@ func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFi
 
 // visitorProblem explains why a port refuses a container that counts as a visitor from the listener's public address. It
 // returns nil if the port admits the container.
-func visitorProblem(from place, public netip.Addr, f api.PortForward) *api.CheckFinding {
+func visitorProblem(from entry, public netip.Addr, f api.PortForward) *api.CheckFinding {
 	problem := api.CheckFinding{Severity: api.SeverityError, Node: f.Node, Subject: from.name}
 	problem.Message = fmt.Sprintf("%s counts as a visitor from the public address of node %s, but ", from.shortName(), f.Node)
 	if !public.IsValid() {
@@ -150,14 +150,9 @@ func visitorProblem(from place, public netip.Addr, f api.PortForward) *api.Check
 	return &problem
 }
 
-// isContainerOn reports whether the place is a container of the given node.
-func (p place) isContainerOn(node ipam.NodeID) bool {
-	return p.node == node && p.ref != (api.EndpointRef{})
-}
-
 // networksAtHost returns the networks by which a container's host recognises its calls. The host does not recognise a
 // labelled container that calls through another program's interface.
-func (p *parts) networksAtHost(container place) (names []string) {
+func (p *parts) networksAtHost(container entry) (names []string) {
 	for _, at := range container.alternatives() {
 		if e, _ := p.endpointAt(at.address); !e.Secondary || e.ConnectedNetwork != "" {
 			names = append(names, at.network)

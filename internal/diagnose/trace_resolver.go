@@ -19,105 +19,111 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// The directory says which container the user means by a name. A program in the source asks its resolver instead, and
-// /etc/hosts, a namesake or a public record can give it another address. This file makes the trace follow that address.
+// The name table says which container the user means by a name. A program in the source asks its resolver instead, and
+// /etc/hosts or a public record can give it another address. This file makes the trace follow that address.
 
-// resolveTimeout limits all queries for one name. A trace without an answer follows the directory.
+// resolveTimeout limits all queries for one name. A trace without an answer follows the name table.
 const resolveTimeout = 3 * time.Second
 
 // domainName matches the names that a resolver accepts. A full container ID is too long for one label.
 var domainName = regexp.MustCompile(`^[\w-]{1,63}(\.[\w-]{1,63})*\.?$`)
 
 // followResolver compares the result of traceTo with the answer of the source's resolver. If the two differ, it returns
-// the trace to the resolver's answer, with a first hop that explains the difference.
-func (b *Backend) followResolver(ctx context.Context, p *parts, d directory, s api.TraceSpec, port uint16, meant api.Trace, err error) (api.Trace, error) {
-	isResolvable := !s.IPv6 && d.isHostName(s.To)
-	if !isResolvable || isOtherThanNotFound(err) {
+// the trace to the resolver's answer, with a first hop that explains the difference. err is nil, or says that the name
+// table lacks the name.
+func (r traceRequest) followResolver(ctx context.Context, typed string, meant api.Trace, err error) (api.Trace, error) {
+	if r.ipv6 || !r.names.isHostName(typed) {
 		return meant, err
 	}
-	name, isAnswered := b.askResolver(ctx, p, d, s)
-	if !isAnswered {
-		return meant, err
-	}
-	// A source in a plain Docker network has no endpoint. The directory may then have found a namesake, whose resolver
+	name, isAnswered := r.askResolver(ctx, typed)
+	// A source in a plain Docker network has no endpoint. The name table may then have found a namesake, whose resolver
 	// says nothing about the source.
-	if isNamesake := meant.From.Container != "" && meant.From.Container != name.Source.Container; isNamesake {
+	isNamesake := meant.From.Container != "" && meant.From.Container != name.Source.Container
+	if !isAnswered || isNamesake {
+		return meant, err
+	}
+	hasAddress := len(name.Answer.Addresses) > 0
+	if err != nil && !hasAddress {
 		return meant, err
 	}
 	if err == nil {
-		name.Meant, name.Wanted = &meant, d.describeEnd(meant.To)
-		name.FullName = d.fullNameOf(meant.To)
-		name.IsOverridden = p.overrideTarget(d, s.To) != s.To
+		name.Meant, name.Wanted, name.FullName = &meant, r.names.describeEnd(meant.To), r.names.fullNameOf(meant.To)
+		name.IsOverridden = r.p.overrideTarget(r.names, typed) != typed
+		if !hasAddress {
+			return trace.WithUnresolvedName(meant, name), nil
+		}
+		if r.names.leadsTo(name.Answer, meant.To) {
+			return meant, nil
+		}
 	}
-	switch answer := name.Answer; {
-	case len(answer.Addresses) == 0 && err == nil:
-		return trace.WithUnresolvedName(meant, name), nil
-	case len(answer.Addresses) == 0, err == nil && d.leadsTo(answer, meant.To):
-		return meant, err
+	return r.traceResolvedName(ctx, name), nil
+}
+
+// traceResolvedName traces the path to the first address that the source's resolver has answered with.
+func (r traceRequest) traceResolvedName(ctx context.Context, name trace.Name) api.Trace {
+	answer := name.Answer
+	isStellarsAnswer := !answer.FromHostsFile && !answer.OwnServer.IsValid()
+	isOwnHost := fullName(name.Typed) == zone.OwnHostName
+	if isStellarsAnswer && (isOwnHost || r.names.withoutNodeDomain(name.Typed) != name.Typed) {
+		name.IsNode, name.Meant = true, nil
 	}
-	isStellarsAnswer := !name.Answer.FromHostsFile && !name.Answer.OwnServer.IsValid()
-	isOwnHost := isStellarsAnswer && fullName(s.To) == zone.OwnHostName
-	name.IsNode = isOwnHost || isStellarsAnswer && d.withoutNodeDomain(s.To) != s.To
-	if name.IsNode {
-		name.Meant = nil
+	if isStellarsAnswer && isOwnHost {
+		r.ownHost = answer.Addresses[0]
 	}
-	if isOwnHost {
-		d.askersHost = name.Answer.Addresses[0]
+	destination := answer.Addresses[0].String()
+	if len(answer.Containers) > 0 { // The name table may lack Docker's address of a container.
+		destination = answer.Containers[0]
 	}
-	s.To = name.Answer.Addresses[0].String()
-	if len(name.Answer.Containers) > 0 { // Docker's address of a container may be unknown to the directory.
-		s.To = name.Answer.Containers[0]
+	t, err := r.traceAnswer(ctx, destination)
+	if err != nil { // The answer is no possible destination, such as the source itself.
+		t = api.Trace{From: name.Source, To: api.TraceEnd{Kind: api.TraceOutside, Address: answer.Addresses[0]}}
+		name.Obstacle = err.Error()
 	}
-	followed, followErr := b.traceAnswer(ctx, p, d, s, port)
-	if followErr != nil { // The answer is no possible destination, such as the source itself.
-		followed = api.Trace{From: name.Source, To: api.TraceEnd{Kind: api.TraceOutside, Address: name.Answer.Addresses[0]}}
-		name.Obstacle = followErr.Error()
-	}
-	name.Found = d.describeEnd(followed.To)
-	if node, isNode := p.nodeCalled(d, s.To); isNode { // The trace may have gone on through a forwarded port.
+	name.Found = r.names.describeEnd(t.To)
+	if node, isNode := r.p.nodeCalled(r.names, destination); isNode { // The trace may have gone on through a forwarded port.
 		name.Found = "node " + node
 	}
-	return trace.WithResolvedName(followed, name), nil
+	return trace.WithResolvedName(t, name)
 }
 
 // traceAnswer traces to an address or a container that a resolver has answered with. At a node's address, a forwarded
 // port comes before the programs of the host.
-func (b *Backend) traceAnswer(ctx context.Context, p *parts, d directory, s api.TraceSpec, port uint16) (api.Trace, error) {
-	if s.To == netsetup.RoutedGateway.String() {
+func (r traceRequest) traceAnswer(ctx context.Context, destination string) (api.Trace, error) {
+	if destination == netsetup.RoutedGateway.String() {
 		return api.Trace{}, errors.New("that address stands for the container's own host; use NODE.node as the destination instead")
 	}
-	if node, isNode := p.nodeCalled(d, s.To); isNode && port != 0 {
-		_, forwarding := p.Forwards.Routes()
-		if _, err := portadmin.Find(forwarding.Ports, node, fmt.Sprintf("%d/tcp", port)); err == nil {
-			return b.tracePort(ctx, p, d, s.From, node, fmt.Sprintf("%d/tcp", port))
+	if node, isNode := r.p.nodeCalled(r.names, destination); isNode && r.port != 0 {
+		_, forwarding := r.p.Forwards.Routes()
+		port := fmt.Sprintf("%d/tcp", r.port)
+		if _, err := portadmin.Find(forwarding.Ports, node, port); err == nil {
+			return r.tracePort(ctx, node, port)
 		}
 	}
-	return b.traceTo(ctx, p, d, s, port)
+	return r.traceTo(ctx, destination)
 }
 
 // isHostName reports whether a program could pass the typed destination to its resolver. A node's name does not count,
 // because only Stellar's commands know it.
-func (d directory) isHostName(typed string) bool {
-	_, notAddress := api.ParseAddress(typed)
-	isNode := slices.ContainsFunc(d.nodes, func(n place) bool { return n.name == typed })
-	isDomainName := notAddress != nil && domainName.MatchString(typed)
-	return isDomainName && !isNode && !d.isClient(typed)
+func (t nameTable) isHostName(typed string) bool {
+	isNode := slices.ContainsFunc(t.nodes, func(n entry) bool { return n.name == typed })
+	isDomainName := !isAddress(typed) && domainName.MatchString(typed)
+	return isDomainName && !isNode && !t.isClient(typed)
 }
 
 // isClient reports whether the typed name or address means a laptop or a phone.
-func (d directory) isClient(typed string) bool {
-	if len(d.clients) == 0 {
+func (t nameTable) isClient(typed string) bool {
+	if len(t.clients) == 0 {
 		return false
 	}
-	at, err := d.find(typed)
-	return err == nil && slices.ContainsFunc(d.clients, func(c place) bool { return c.address == at.address })
+	at, err := t.find(typed)
+	return err == nil && slices.ContainsFunc(t.clients, func(c entry) bool { return c.address == at.address })
 }
 
 // withoutNodeDomain turns a node's DNS name, such as home.node.stellar.internal, into the node's name. It returns any other
 // name unchanged.
-func (d directory) withoutNodeDomain(typed string) string {
+func (t nameTable) withoutNodeDomain(typed string) string {
 	full := fullName(typed)
-	for _, n := range d.nodes {
+	for _, n := range t.nodes {
 		if short := strings.ToLower(n.name) + ".node."; full == short || full == short+zone.Domain {
 			return n.name
 		}
@@ -133,31 +139,32 @@ func nodeDomainName(node string) string {
 	return strings.TrimSuffix(strings.ToLower(node)+".node."+zone.Domain, ".")
 }
 
-// askResolver has the source's node resolve the destination. It returns false if the source is no running container, or if
-// no answer arrives.
-func (b *Backend) askResolver(ctx context.Context, p *parts, d directory, s api.TraceSpec) (name trace.Name, isAnswered bool) {
-	at, err := d.findWithServices(s.From)
-	if err != nil {
+// askResolver has the source's node resolve a name. It returns false if the source is no running container, or if no
+// answer arrives.
+func (r traceRequest) askResolver(ctx context.Context, typed string) (name trace.Name, isAnswered bool) {
+	if r.from.err != nil {
 		return name, false
 	}
-	source, err := b.traceEnd(ctx, p, s.From, at)
-	isContainer := source.Kind == api.TraceContainer && !source.client && !trace.IsExternal(source.TraceEnd)
+	source, err := r.b.traceEndOf(ctx, r.p, r.from.name, r.from.entry)
+	isContainer := source.Kind == api.TraceContainer && !source.isClient && !trace.IsExternal(source.TraceEnd)
 	if err != nil || !isContainer || !source.Address.Is4() {
 		return name, false
 	}
 	asking, cancel := context.WithTimeout(ctx, 2*resolveTimeout)
 	defer cancel()
-	side, err := (&tracing{b: b, p: p}).ask(asking, source, api.TraceSideSpec{Local: source.TraceEnd, Remote: source.TraceEnd, Probe: true, Resolve: s.To})
+	spec := api.TraceSideSpec{Local: source.TraceEnd, Remote: source.TraceEnd, Probe: true, Resolve: typed}
+	side, err := (&tracing{b: r.b, p: r.p}).ask(asking, source, spec)
 	if err != nil || side.Answer == nil {
 		return name, false
 	}
-	return trace.Name{Typed: s.To, Source: source.TraceEnd, Asker: d.describeEnd(source.TraceEnd), Answer: *side.Answer}, true
+	name = trace.Name{Typed: typed, Source: source.TraceEnd, Asker: r.names.describeEnd(source.TraceEnd), Answer: *side.Answer}
+	return name, true
 }
 
-// placeOf returns an endpoint of the container at an end of a trace, preferably the endpoint with the end's address.
-func (d directory) placeOf(end api.TraceEnd) (at place, found bool) {
-	for _, e := range d.endpoints {
-		isOfContainer := e.ref.Container == end.Container && d.nodeName(e.node) == end.Node
+// endpointOf returns an endpoint of the container at an end of a trace, preferably the endpoint with the end's address.
+func (t nameTable) endpointOf(end api.TraceEnd) (at entry, found bool) {
+	for _, e := range t.endpoints {
+		isOfContainer := e.ref.Container == end.Container && t.nodeName(e.node) == end.Node
 		if isOfContainer && (!found || e.address == end.Address) {
 			at, found = e, true
 		}
@@ -166,12 +173,12 @@ func (d directory) placeOf(end api.TraceEnd) (at place, found bool) {
 }
 
 // leadsTo reports whether an answer has an address of the given end, or of one of its replicas.
-func (d directory) leadsTo(answer api.TraceAnswer, end api.TraceEnd) bool {
+func (t nameTable) leadsTo(answer api.TraceAnswer, end api.TraceEnd) bool {
 	if slices.Contains(answer.Addresses, end.Address) || slices.Contains(answer.Containers, end.Container) {
 		return true
 	}
-	meant, hasEndpoint := d.placeOf(end)
-	return hasEndpoint && slices.ContainsFunc(d.endpoints, func(e place) bool {
+	meant, hasEndpoint := t.endpointOf(end)
+	return hasEndpoint && slices.ContainsFunc(t.endpoints, func(e entry) bool {
 		isAnswered := slices.Contains(answer.Addresses, e.address) || slices.Contains(answer.Containers, e.ref.Container)
 		isSame := e.node == meant.node && e.ref.Container == meant.ref.Container
 		isSameService := e.serviceName != "" && e.serviceName == meant.serviceName && e.project == meant.project
@@ -181,22 +188,22 @@ func (d directory) leadsTo(answer api.TraceAnswer, end api.TraceEnd) bool {
 }
 
 // describeEnd names an end of a trace for people, such as "db on home".
-func (d directory) describeEnd(end api.TraceEnd) string {
+func (t nameTable) describeEnd(end api.TraceEnd) string {
 	if end.Kind != api.TraceContainer {
 		return end.String()
 	}
 	name := end.Container
-	if at, found := d.placeOf(end); found {
+	if at, found := t.endpointOf(end); found {
 		name = at.shortName()
-	} else if c, found := d.containers().Find(end.Node, end.Container); found {
+	} else if c, found := t.reports().Containers.Find(end.Node, end.Container); found {
 		name = c.Name
 	}
 	return name + " on " + end.Node
 }
 
 // fullNameOf returns the DNS name of a container with its network, or "" if the container has no such name.
-func (d directory) fullNameOf(end api.TraceEnd) string {
-	if at, found := d.placeOf(end); found && len(at.dnsNames) > 0 {
+func (t nameTable) fullNameOf(end api.TraceEnd) string {
+	if at, found := t.endpointOf(end); found && len(at.dnsNames) > 0 {
 		return strings.TrimSuffix(at.dnsNames[0], ".")
 	}
 	return ""

@@ -13,12 +13,12 @@ import (
 // has no network endpoint or serves no clients.
 func unavailableServices(ends ...traceEnd) (services []api.ServiceInstance) {
 	for _, end := range ends {
-		// A rejectCode means that the agent refused to attach the container to the network. Skip such a container: the
+		// A RejectCode means that the agent refused to attach the container to the network. Skip such a container: the
 		// trace reports the refusal, which explains the failure better than the service's state does.
-		if end.service == nil || end.rejectCode != "" {
+		if end.service == nil || end.endpoint.RejectCode != "" {
 			continue
 		}
-		hasEndpoint := end.id != ""
+		hasEndpoint := end.nodeID != ""
 		if !hasEndpoint || inventory.IsUnavailable(*end.service) {
 			services = append(services, *end.service)
 		}

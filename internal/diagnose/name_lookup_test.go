@@ -10,37 +10,37 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-func TestDirectory(t *testing.T) {
+func TestFind(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("0123456789abcdef", 4)
-	at := func(node, ns, id, address, down string) place {
-		p := place{node: ipam.NodeID(node), ref: api.EndpointRef{Namespace: ns, Container: id, Ifname: "eth0"}, name: ns + "/" + id, down: down}
+	at := func(node, ns, id, address, down string) entry {
+		p := entry{node: ipam.NodeID(node), ref: api.EndpointRef{Namespace: ns, Container: id, Ifname: "eth0"}, name: ns + "/" + id, down: down}
 		if address != "" {
 			p.address = netip.MustParseAddr(address)
 		}
 		return p
 	}
-	named := func(p place, hostname string) place {
+	named := func(p entry, hostname string) entry {
 		p.dnsNames = dnsNames(ipam.Lease{Owner: ipam.Owner{ID: p.ref.Container}, Hostname: hostname, Subnet: ipam.SubnetKey{Network: "default"}}, ipam.LeaseNames{Aliases: "alias-" + hostname})
 		return p
 	}
-	called := func(p place, name string) place {
-		p.called = name
+	called := func(p entry, name string) entry {
+		p.engineName = name
 		return p
 	}
-	d := directory{
-		elsewhere: func() []api.Endpoint {
+	d := nameTable{
+		remoteEndpoints: func() []api.Endpoint {
 			return []api.Endpoint{
 				{Namespace: "default", Container: "c6", Address: netip.MustParseAddr("172.16.4.11"), Name: "cache"},
 				{Namespace: "default", Container: "c7", Address: netip.MustParseAddr("172.16.4.12"), Name: "queue"},
 			}
 		},
 		nodeName: func(id ipam.NodeID) string { return "n" + string(id) },
-		nodes: []place{
+		nodes: []entry{
 			{node: "1", name: "alpha", address: netip.MustParseAddr("192.0.2.1")}, {node: "2", name: "beta", address: netip.MustParseAddr("192.0.2.2")},
 			{node: "3", name: "lonely"}, {node: "3", name: "gamma", address: netip.MustParseAddr("192.0.2.3")},
 		},
-		endpoints: []place{
+		endpoints: []entry{
 			at("1", "default", "web", "172.16.0.2", ""), at("2", "default", "db", "172.16.4.2", ""), at("2", "prod", "db", "172.16.4.3", ""),
 			at("1", "default", "both", "172.16.0.3", ""), at("2", "default", "both", "172.16.4.4", ""),
 			at("1", "default", "alpha", "172.16.0.4", ""), at("1", "default", long, "172.16.0.5", ""),
@@ -96,7 +96,7 @@ func TestDirectory(t *testing.T) {
 		{in: "bad", code: api.CodeConflict, says: "no address: it is rejected: host network"},
 		{in: "lonely", code: api.CodeConflict, says: "lonely has no address"},
 	} {
-		got, err := d.target(tt.in)
+		got, err := d.findTarget(tt.in)
 		if tt.code != "" {
 			if err == nil || api.CodeOf(err) != tt.code || !strings.Contains(err.Error(), tt.says) || membership.HintOf(err) == "" {
 				t.Errorf("%q: %+v, %v (%s)", tt.in, got, err, membership.HintOf(err))
@@ -110,18 +110,18 @@ func TestDirectory(t *testing.T) {
 	for in, says := range map[string]string{
 		"203.0.113.7": "belongs to no container and no node", "bad": "it is rejected: host network", "stopped": "it is bound", "nothing": "no container",
 	} {
-		if _, err := d.source(in); err == nil || !strings.Contains(err.Error(), says) || membership.HintOf(err) == "" {
+		if _, err := d.findSource(in); err == nil || !strings.Contains(err.Error(), says) || membership.HintOf(err) == "" {
 			t.Errorf("from %q: %v", in, err)
 		}
 	}
-	if p, err := d.source("lonely"); err != nil || p.node != "3" {
+	if p, err := d.findSource("lonely"); err != nil || p.node != "3" {
 		t.Errorf("a node needs no address to send: %+v, %v", p, err)
 	}
 }
 
 func TestMisspelledNameGetsOneHint(t *testing.T) {
 	t.Parallel()
-	d := directory{endpoints: []place{{ref: api.EndpointRef{Namespace: "default", Container: "c1"}, called: "gallery"}}}
+	d := nameTable{endpoints: []entry{{ref: api.EndpointRef{Namespace: "default", Container: "c1"}, engineName: "gallery"}}}
 	if _, err := d.find("galery"); membership.HintOf(err) != ": did you mean gallery?" {
 		t.Errorf("got %v%s", err, membership.HintOf(err))
 	}
@@ -129,17 +129,91 @@ func TestMisspelledNameGetsOneHint(t *testing.T) {
 
 func TestTargetInSourcesNamespace(t *testing.T) {
 	t.Parallel()
-	at := func(namespace, id, called string) place {
-		return place{ref: api.EndpointRef{Namespace: namespace, Container: id}, called: called, name: namespace + "/" + id}
+	at := func(namespace, id, called string) entry {
+		return entry{ref: api.EndpointRef{Namespace: namespace, Container: id}, engineName: called, name: namespace + "/" + id}
 	}
-	d := directory{endpoints: []place{at("prod", "db", ""), at("staging", "db", ""), at("prod", "c1", "cache"), at("moby", "c2", "cache")}}
+	d := nameTable{endpoints: []entry{at("prod", "db", ""), at("staging", "db", ""), at("prod", "c1", "cache"), at("moby", "c2", "cache")}}
 	for _, tt := range []struct{ source, typed, want string }{
 		{"prod", "db", "prod/db"}, {"staging", "db", "staging/db"}, {"prod", "staging/db", "staging/db"},
 		{"prod", "cache", "prod/c1"}, {"default", "cache", "moby/c2"},
 	} {
-		d.asker = at(tt.source, "app", "")
+		d.source = at(tt.source, "app", "")
 		if got, err := d.find(tt.typed); err != nil || got.name != tt.want {
 			t.Errorf("%s from %s is %q (%v), want %q", tt.typed, tt.source, got.name, err, tt.want)
+		}
+	}
+}
+
+// serviceNames returns a name table with the projects "blog" and "shop". All running containers are in the network
+// "proxy", and the node "attic" does not report its services.
+func serviceNames() nameTable {
+	instances := []api.ServiceInstance{
+		{Project: "blog", Service: "app", Node: "home", State: api.ServiceRunning},
+		{Project: "blog", Service: "cache", Node: "home", State: api.ServiceRunning},
+		{Project: "blog", Service: "job", Node: "home", State: api.ServiceCompleted},
+		{Project: "shop", Service: "app", Node: "home", State: api.ServiceCrashed, Networks: []string{"edge", "shop-default"}},
+		{Project: "shop", Service: "cache", Node: "attic", State: api.ServiceUnknown},
+		{Project: "shop", Service: "db", Node: "home", State: api.ServiceStopped},
+		{Project: "shop", Service: "db", Node: "server", State: api.ServiceRunning, Copy: api.CopyStray},
+		{Project: "shop", Service: "job", Node: "home", State: api.ServiceCompleted},
+		{Project: "shop", Service: "web", Node: "home", State: api.ServiceCrashed},
+		{Project: "shop", Service: "web", Node: "server", State: api.ServiceRunning, Copy: api.CopyReplica},
+	}
+	d := nameTable{nodeName: func(id ipam.NodeID) string { return string(id) }, services: func() []api.ServiceInstance { return instances }}
+	for i := range instances {
+		s := &instances[i]
+		id := s.Project + "-" + s.Service + "@" + s.Node
+		if s.State != api.ServiceUnknown {
+			s.Container, s.Name = id, s.Project+"-"+s.Service+"-1"
+		}
+		if s.State == api.ServiceRunning || s.State == api.ServiceUnknown {
+			at := entry{node: ipam.NodeID(s.Node), ref: api.EndpointRef{Container: id}, project: s.Project, network: "proxy"}
+			at.address = netip.AddrFrom4([4]byte{10, 64, 0, byte(i)})
+			d.endpoints = append(d.endpoints, at.withService(s.Service))
+		}
+	}
+	return d
+}
+
+// TestCrashedServiceOfSharedNetwork resolves the name "app" for a trace that starts at a proxy. Two services have that
+// name. The crashed service must win, because only that service shares a network with the proxy.
+func TestCrashedServiceOfSharedNetwork(t *testing.T) {
+	t.Parallel()
+	d := serviceNames()
+	d.source = entry{project: "traefik", network: "edge"}
+	if at, err := d.findWithServices("app"); err != nil || at.project != "shop" {
+		t.Errorf("app is %+v, %v", at, err)
+	}
+}
+
+func TestFindWithServices(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ name, source, typed, want string }{
+		{"a crashed service hides another project's", "shop", "app", "shop-app@home"},
+		{"another project's crash does not matter", "blog", "app", "blog-app@home"},
+		{"an outsider gets the container that runs", "", "app", "blog-app@home"},
+		{"a crashed container by its name", "blog", "shop-app-1", "shop-app@home"},
+		{"a crashed service in its network", "blog", "app.shop-default", "shop-app@home"},
+		{"a silent node's lease", "shop", "cache", "shop-cache@attic"},
+		{"no name leads to a stray copy", "shop", "db", "shop-db@home"},
+		{"no outsider's name leads to a stray copy", "", "db", "shop-db@home"},
+		{"a stray copy by its ID", "shop", "shop-db@server", "shop-db@server"},
+		{"the replica that runs", "shop", "web", "shop-web@server"},
+		{"the source's job", "blog", "job", "blog-job@home"},
+		{"two projects' jobs", "", "job", string(api.CodeConflict)},
+		{"no service", "shop", "ap", string(api.CodeNotFound)},
+	} {
+		d := serviceNames()
+		d.source = entry{project: tt.source, network: "proxy"}
+		at, err := d.findWithServices(tt.typed)
+		got := at.ref.Container
+		if err != nil {
+			got = string(api.CodeOf(err))
+		} else if at.service != nil {
+			got = at.service.Container
+		}
+		if got != tt.want {
+			t.Errorf("%s: %q is %s (%v), want %s", tt.name, tt.typed, got, err, tt.want)
 		}
 	}
 }
