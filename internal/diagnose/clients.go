@@ -52,9 +52,9 @@ func (p *parts) isClient(a netip.Addr) (yes bool) {
 	return yes
 }
 
-// placeClients adjusts a trace whose source or destination is a WireGuard client of this node. The tunnel device serves
+// addClients adjusts a trace whose source or destination is a WireGuard client of this node. The tunnel device serves
 // as the client's host interface.
-func (b *Backend) placeClients(ctx context.Context, p *parts, f *trace.Facts, place *trace.Place) {
+func (b *Backend) addClients(ctx context.Context, p *parts, f *trace.Facts, place *trace.Place) {
 	device := b.cfg.Tunnel.Interface
 	for _, c := range p.clients() {
 		if c.Addr == f.Remote.Address {

@@ -68,7 +68,7 @@ func TestWallToNode(t *testing.T) {
 		sameNode bool
 		mend     string
 	}{{"172.30.0.1", false, ""}, {"172.31.0.1", true, ""}, {"172.31.0.1", false, "stellar network set f --internal=false"}} {
-		w := wallOf(plan, &trace.Facts{
+		w := isolationOf(plan, &trace.Facts{
 			Local:  api.TraceEnd{Kind: api.TraceContainer, Address: netip.MustParseAddr(tt.from)},
 			Remote: api.TraceEnd{Kind: api.TraceHost, Address: netip.MustParseAddr("172.16.4.1")}, SameNode: tt.sameNode,
 		})

@@ -2,18 +2,14 @@ package diagnose
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/linux/egress"
-	"stellar.io/stellar/ipam"
 )
 
 // onDockerBridges adjusts the facts if the source or destination is a local container in a managed Docker network. The
@@ -64,28 +60,4 @@ func (p *parts) leaveByDocker(f *trace.Facts, place *trace.Place) error {
 	f.Routed, f.BridgeName, f.Gateway = false, link.Bridge, link.Gateway
 	place.Ifname, place.HostIfname, place.MAC = link.Ifname, link.HostIfname, ""
 	return nil
-}
-
-// guestRefusal evaluates a connection from an address on one of this node's Docker bridges. The result is zero unless
-// the destination's network refuses Docker's other containers.
-func (p *parts) guestRefusal(src, dst netip.Addr) (trace.Wall, error) {
-	bridge, err := p.Net.BlockedGuest(src, dst)
-	if bridge == "" {
-		return trace.Wall{}, err
-	}
-	n, _ := p.networkOf(dst)
-	var allowed ipam.AllowFrom
-	p.View(func(s *ipam.State) { allowed = s.AllowFrom(n.Name) })
-	return guestWall(n.Name, allowed, src, bridge), nil
-}
-
-// guestWall describes a network's refusal of a source on one of Docker's bridges.
-func guestWall(network string, allowed ipam.AllowFrom, src netip.Addr, bridge string) trace.Wall {
-	fix := admissionFix(network, strings.Replace(string(allowed), string(ipam.AllowPrivate), src.String(), 1), src)
-	fix.Caveat = fix.Caveat.And(cause.Caveat{Effect: "it closes them to other private addresses"})
-	return trace.Wall{
-		Rule: fmt.Sprintf("%s is on Docker's bridge %s, and network %s admits other Docker networks only if --allow-from names their addresses in place of private; "+
-			"published ports are not affected", src, bridge, network),
-		Fix: fix,
-	}
 }

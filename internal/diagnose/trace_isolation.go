@@ -8,9 +8,12 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/engine/docker/plainnet"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 )
 
 // maxMembersNamed is the maximum number of a network's members that a message lists.
@@ -24,6 +27,30 @@ type isolatedEnds struct {
 	listener               *api.TraceHop // the destination's trace.AnyListener; set only if port is 0
 	// onServer is the prefix of a command that only servers may run. It is empty if the source's node is a server.
 	onServer string
+}
+
+// isolationOf evaluates the isolation of networks for a connection that a local container opens. The replies need no
+// evaluation. The result is zero if the connection stays in its network, or leaves a network that has a way out.
+func isolationOf(plan networks.Plan, f *trace.Facts) trace.Wall {
+	isFromContainer := f.Local.Kind == api.TraceContainer && !f.Answering
+	isToOwnHost := f.Remote.Kind == api.TraceHost && f.SameNode
+	if len(plan.Networks) < 2 || !isFromContainer || isToOwnHost {
+		return trace.Wall{}
+	}
+	to := f.Remote.Address
+	if f.Remote.Kind == api.TraceHost || to.Is6() {
+		to = netip.Addr{} // All addresses of a node count as outside the networks.
+	}
+	v, err := plan.Wall(f.Local.Address, to, f.Port)
+	switch {
+	case err != nil, v.Reason == netsetup.SameNetwork, v.Reason == netsetup.WayOut:
+		return trace.Wall{}
+	case v.Reason == netsetup.NotGranted:
+		return trace.Wall{Rule: v.String(), Fix: cause.Fix{Text: grantFix(v.From, v.To, f.Port)}}
+	case v.Reason == netsetup.NoWayOut:
+		return trace.Wall{Rule: v.String(), Fix: cause.Fix{Text: egressFix(v.From)}}
+	}
+	return trace.Wall{Rule: v.String()}
 }
 
 // withIsolationFix gives a trace between isolated networks the narrowest fix, and says what else that fix opens. from

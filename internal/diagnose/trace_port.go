@@ -160,21 +160,3 @@ func (p *parts) networksAtHost(container entry) (names []string) {
 	}
 	return names
 }
-
-// mentionPort suggests another trace command if --allow-from blocks the source.
-//
-// The failed trace went straight to the container's address. If the container has a forwarded port, the user may have
-// meant to connect through that port, which is a different path. mentionPort therefore appends the command that traces
-// the port to the failure message.
-func (w *tracing) mentionPort(ctx context.Context, t *api.Trace) {
-	if t.Cause == nil || t.Cause.Code != cause.AllowFrom {
-		return
-	}
-	all, _ := w.b.node.PortForwards(ctx, api.PortForwardQuery{}) // The list is empty after an error.
-	if i := slices.IndexFunc(all, func(f api.PortForward) bool { return f.TargetNode == t.To.Node && f.Container == t.To.String() }); i >= 0 {
-		f := all[i]
-		note := fmt.Sprintf("; for its forwarded port: stellar trace %s %s:%d/%s", t.From.Address, f.Node, f.HostPort, f.Protocol)
-		t.Cause.Message += note
-		t.Hops[t.Cause.Hop-1].Detail += note
-	}
-}

@@ -12,27 +12,26 @@ import (
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 )
 
 // TraceSide implements server.Tracer.
 func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.TraceSide, error) {
 	p, err := b.parts()
-	if err != nil {
+	switch {
+	case err != nil:
 		return api.TraceSide{}, err
-	}
-	if s.LAN {
+	case s.LAN:
 		return b.lanSide(ctx, p, s), nil
-	}
-	if s.Resolve != "" {
+	case s.Resolve != "":
 		return b.resolverSide(ctx, p, s)
-	}
-	if s.External {
+	case s.External:
 		return b.externalSide(ctx, p, s)
-	}
-	if s.Exit {
+	case s.Exit:
 		return b.exitSide(ctx, p, s)
 	}
 	prefix, ipv6 := p.prefix(), s.Local.Address.Is6()
@@ -46,66 +45,68 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		network, _ := p.networkOf(s.Local.Address)
 		return b.handshake(ctx, p, s.Remote.Node, network.Name, ipv6).Side(), nil
 	}
+	return b.pathSide(ctx, p, s, ipv6)
+}
+
+// pathSide answers a request for this node's hops, or for a connection. Even in an IPv6 trace, s has the IPv4 addresses of
+// the cluster's containers and hosts.
+func (b *Backend) pathSide(ctx context.Context, p *parts, s api.TraceSideSpec, ipv6 bool) (api.TraceSide, error) {
 	f := b.sideFacts(p, s)
-	if fromOutside := f.Ingress.Rule != ""; fromOutside {
-		refusal, err := p.guestRefusal(s.Remote.Address, s.Local.Address)
-		if err != nil {
-			return api.TraceSide{}, err
-		}
-		f.Ingress = cmp.Or(refusal, f.Ingress)
+	if err := b.addAllowFrom(p, s, f); err != nil {
+		return api.TraceSide{}, err
 	}
 	f.FastPath = p.takesFastPath(s, f, ipv6)
 	if f.PeerSubnet.IsValid() && !ipv6 {
 		f.Tunnel, f.Router = p.pathTo(ctx, s.Remote.Node, b.id.Name)
 		f.Tunnel.Wrong = b.withOwnFirewall(ctx, p, f.Tunnel.Wrong)
-		if f.Router.IsValid() {
-			f.NextHop = f.Router
-		}
+		f.NextHop = cmp.Or(f.Router, f.NextHop)
 	}
 	if err := b.addExitFacts(ctx, p, s, f); err != nil {
 		return api.TraceSide{}, err
 	}
 	place := trace.Place{NS: -1, ArrivalMAC: s.ArrivalMAC}
-	b.placeClients(ctx, p, f, &place)
-	closeNS := b.place(p, f, &place)
-	defer closeNS()
-	remoteIsLocalContainer := f.SameNode && s.Remote.Kind == api.TraceContainer
-	if f.Switched || remoteIsLocalContainer {
-		if e, ok := p.endpointAt(s.Remote.Address); ok {
-			place.RemoteIfname, place.RemoteMAC = e.HostIfname, e.MAC
-		}
+	b.addClients(ctx, p, f, &place)
+	closeNamespace := p.addLocalContainer(f, &place)
+	defer closeNamespace()
+	isToLocalContainer := f.SameNode && s.Remote.Kind == api.TraceContainer
+	if remote, ok := p.endpointAt(s.Remote.Address); ok && (f.Switched || isToLocalContainer) {
+		place.RemoteIfname, place.RemoteMAC = remote.HostIfname, remote.MAC
 	}
 	b.closePath(p, f, !f.SameNode && (ipv6 || f.Tunnel.Device != ""))
 	if ipv6 {
-		b.traceIPv6(ctx, p, prefix, f)
+		b.traceIPv6(ctx, p, p.prefix(), f)
 	} else if err := p.leaveByDocker(f, &place); err != nil {
 		return api.TraceSide{}, err
 	}
 	if f.Secondary && s.Remote.Kind != api.TraceContainer {
 		f.DockerMajor = dockerstate.NewAPI(b.cfg.Docker.Address).MajorVersion(ctx)
 	}
-	p.placeBehindNAT(f, b.id.ID)
+	p.useNATAddress(f, b.id.ID)
 	if s.Connect {
 		return api.TraceSide{Node: f.Node, Port: new(connect(ctx, f, place))}, nil
 	}
+	return b.evaluateSide(ctx, p, f, place, s.Probe)
+}
+
+// evaluateSide reads the kernel's state, sends the probes, and returns this node's hops.
+func (b *Backend) evaluateSide(ctx context.Context, p *parts, f *trace.Facts, place trace.Place, withProbes bool) (api.TraceSide, error) {
 	defer f.Close()
-	if err := trace.Collect(ctx, f, place); err != nil {
+	err := trace.Collect(ctx, f, place)
+	var echoes *api.TraceProbe
+	if err == nil && withProbes {
+		echoes, err = p.sendEchoes(ctx, f, place)
+	}
+	if err != nil {
 		return api.TraceSide{}, err
 	}
-	var probe *api.TraceProbe
-	if s.Probe {
-		if probe, err = p.sendEchoes(ctx, f, place); err != nil {
-			return api.TraceSide{}, err
-		}
-	}
 	counters := trace.Counters(f, place) // Read the interface counters before the DNS query increments them.
-	queryDNS(ctx, f, place, s.Probe)
+	queryDNS(ctx, f, place, withProbes)
 	if f.Query != nil {
 		status, err := b.node.Status(ctx)
 		f.DNSServerFails = err == nil && check.DNSServerFails(status.Checks)
 	}
 	side := trace.Side(f)
-	side.Counters, side.Probe, side.Port = counters, probe, p.inspectListeners(f, place)
+	side.Counters, side.Probe, side.Port = counters, echoes, p.inspectListeners(f, place)
 	missed := inspectCaptures(f, place)
 	if f.Answering {
 		side.Enter = append(side.Enter, missed...)
@@ -115,9 +116,9 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	return *side, f.Close()
 }
 
-// placeBehindNAT corrects the source of a connection from another node's host to this host's public address. If that node is
+// useNATAddress corrects the source of a connection from another node's host to this host's public address. If that node is
 // behind a NAT, the connection bypasses the tunnel, and arrives from the NAT's address.
-func (p *parts) placeBehindNAT(f *trace.Facts, self ipam.NodeID) {
+func (p *parts) useNATAddress(f *trace.Facts, self ipam.NodeID) {
 	isBetweenHosts := f.Local.Kind == api.TraceHost && f.Remote.Kind == api.TraceHost
 	toPublicAddress := f.Answering && f.Local.Address.Is4() && !p.isClusterAddress(f.Local.Address)
 	if !isBetweenHosts || !toPublicAddress {
@@ -149,7 +150,8 @@ func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 		Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Gateway(), DNS: p.dnsServer(), Masquerade: b.cfg.Masquerade, BridgeName: b.cfg.Bridge,
 		SameNode: s.Remote.Kind != api.TraceOutside && s.Remote.Node == b.id.Name, Wants: p.Routes.Wants(),
 	}
-	b.attached(p, f)
+	p.addAttachment(f)
+	p.View(func(state *ipam.State) { f.Wall = isolationOf(networks.PlanOf(state, b.id.ID), f) })
 	p.onDockerBridges(f)
 	p.View(func(st *ipam.State) {
 		if key, ok := st.SubnetOf(s.Remote.Address); ok && !f.SameNode && s.Remote.Kind != api.TraceOutside {
@@ -198,8 +200,9 @@ func (p *parts) pathTo(ctx context.Context, node, self string) (t trace.Tunnel, 
 	return t, router
 }
 
-// place finds the local container and opens its network namespace. The caller must call done to close the namespace.
-func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func()) {
+// addLocalContainer describes the local container, and opens its network namespace.
+// The caller must call done to close the namespace.
+func (p *parts) addLocalContainer(f *trace.Facts, place *trace.Place) (done func()) {
 	done = func() {}
 	if f.Local.Kind != api.TraceContainer || f.Client != nil {
 		return done
@@ -228,4 +231,49 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 	}
 	place.NS, place.PID = ns.FD(), e.PID
 	return func() { _ = ns.Close() } // The namespace was not modified, so a close error does not matter.
+}
+
+// networkOf returns the network that an address belongs to.
+func (p *parts) networkOf(a netip.Addr) (n ipam.Network, ok bool) {
+	p.View(func(s *ipam.State) {
+		key, inside := s.SubnetOf(a)
+		if inside {
+			n, ok = s.Network(key.Network)
+		}
+	})
+	return n, ok
+}
+
+// addAttachment says in f how the local container is attached. In bridge mode, the containers of the default network are on
+// the bridge. All other containers have routes of their own.
+func (p *parts) addAttachment(f *trace.Facts) {
+	isOnBridge := func(e api.TraceEnd) bool {
+		isInSubnet := p.Subnet.Prefix.Contains(e.Address) && !p.isClient(e.Address)
+		return p.Subnet.Mode == ipam.ModeBridge && (e.Kind != api.TraceContainer || isInSubnet)
+	}
+	own := f.Local
+	if own.Kind != api.TraceContainer && f.SameNode {
+		own = f.Remote
+	}
+	remoteIsOnBridge := f.SameNode && f.Remote.Kind == api.TraceContainer && isOnBridge(f.Remote)
+	f.Routed = !isOnBridge(own)
+	f.Switched = !f.Routed && remoteIsOnBridge && f.Local.Kind == api.TraceContainer
+	if f.Routed {
+		f.Gateway = netsetup.RoutedGateway
+	}
+	if f.Routed && remoteIsOnBridge {
+		f.RemoteBridge = f.BridgeName
+	}
+	p.View(func(s *ipam.State) {
+		if key, ok := s.SubnetOf(own.Address); ok && own.Kind == api.TraceContainer {
+			f.Subnet = key.Prefix
+		}
+	})
+	if n, ok := p.networkOf(f.Remote.Address); ok && !f.Network.Contains(f.Remote.Address) {
+		for _, prefix := range n.Prefixes() {
+			if prefix.Contains(f.Remote.Address) {
+				f.Network = prefix
+			}
+		}
+	}
 }
