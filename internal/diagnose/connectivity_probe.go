@@ -78,11 +78,13 @@ func (b *Backend) probePath(ctx context.Context, p *parts, from probe.Source, pa
 			Target: path.Target, Expected: expected, Tries: 2, Interval: echoInterval, Wait: echoTimeout,
 		})
 		if result.OK() && result.MTU < expected {
-			result.Outcome, result.Err = probe.Silent, fmt.Errorf("the path MTU is %d bytes, expected %d", result.MTU, expected)
+			result.Outcome = probe.Silent
+			result.Err = fmt.Errorf("the path MTU is %d bytes, expected %d", result.MTU, expected)
 		}
 		return result
 	}
-	result := from.Send(ctx, probe.Echo{Target: path.Target, Count: 3, Size: 56, Interval: echoInterval, Timeout: echoTimeout})
+	echo := probe.Echo{Target: path.Target, Count: 3, Size: 56, Interval: echoInterval, Timeout: echoTimeout}
+	result := from.Send(ctx, echo)
 	if !result.OK() || !path.TCP {
 		return result
 	}

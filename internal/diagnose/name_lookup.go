@@ -166,8 +166,8 @@ func (t nameTable) choose(typed string, candidates []entry) (entry, error) {
 	if first.service != nil {
 		hint = "give the container's name, which `stellar service ls -o wide` shows"
 	}
-	return entry{}, api.Errorf(api.CodeConflict, "%q is ambiguous, with %d matches: %s", typed, len(candidates), t.list(candidates)).
-		WithHint(hint)
+	const message = "%q is ambiguous, with %d matches: %s"
+	return entry{}, api.Errorf(api.CodeConflict, message, typed, len(candidates), t.list(candidates)).WithHint(hint)
 }
 
 // nearest keeps the candidates that are nearest to the source.
@@ -328,7 +328,8 @@ func (t nameTable) findSource(typed string) (entry, error) {
 func (e entry) checkSource() error {
 	switch {
 	case e.node == "":
-		return api.Errorf(api.CodeInvalid, "%s belongs to no container and no node of this cluster", e.name).WithHint(hintTarget)
+		return api.Errorf(api.CodeInvalid, "%s belongs to no container and no node of this cluster", e.name).
+			WithHint(hintTarget)
 	case e.isClient:
 		return api.Errorf(api.CodeInvalid, "cannot send from %s, which has no agent", e.name).WithHint(hintTarget)
 	case e.down != "":

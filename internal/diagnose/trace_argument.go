@@ -142,7 +142,8 @@ func (t nameTable) withStandIn(a argument, traced api.Trace, err error) (api.Tra
 	traced = trace.WithStandIn(traced, c, a.standIn)
 	for _, s := range t.services() {
 		if s.Node == c.Node && s.Container == c.Container {
-			traced = trace.WithServices(traced, &s, nil) // The path is the stand-in's, so a failed health check is only a warning.
+			// The path is the stand-in's, so a failed health check is only a warning.
+			traced = trace.WithServices(traced, &s, nil)
 		}
 	}
 	return traced, nil
@@ -228,7 +229,8 @@ func (r traceRequest) withUnroutedApp(apps []catalog.UnroutedApp, name string, t
 		}
 		isTyped := name == app.Name || strings.EqualFold(name, app.Service)
 		if err != nil && isTyped {
-			t = api.Trace{From: r.sourceContainer(), To: api.TraceEnd{Kind: api.TraceContainer, Node: app.Node, Container: app.Name}}
+			to := api.TraceEnd{Kind: api.TraceContainer, Node: app.Node, Container: app.Name}
+			t = api.Trace{From: r.sourceContainer(), To: to}
 			return trace.WithUnroutedApp(t, app.Network, app.Problem(), app.Fix), nil
 		}
 		reached, isKnown := r.names.reports().Containers.Find(t.To.Node, t.To.Container)

@@ -196,8 +196,9 @@ func (p *parts) isClusterAddress(address netip.Addr) bool {
 // endpointAt returns this node's endpoint with a Stellar address or a Docker address. If several containers share the
 // address, it prefers the running one that owns the interface.
 func (p *parts) endpointAt(address netip.Addr) (agent.Endpoint, bool) {
-	all := p.Directory.EndpointsWith(func(e *agent.Endpoint) bool { return e.Address == address || e.DockerAddress == address })
-	all = prefer(all, func(e agent.Endpoint) bool { return e.PID > 0 && e.State != agent.StateShared })
+	hasAddress := func(e *agent.Endpoint) bool { return e.Address == address || e.DockerAddress == address }
+	ownsInterface := func(e agent.Endpoint) bool { return e.PID > 0 && e.State != agent.StateShared }
+	all := prefer(p.Directory.EndpointsWith(hasAddress), ownsInterface)
 	if len(all) == 0 {
 		return agent.Endpoint{}, false
 	}

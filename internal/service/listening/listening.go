@@ -49,14 +49,16 @@ func (p Port) Evaluate(sockets []netip.AddrPort) Result {
 		}
 	}
 	if len(atPort) > 0 {
-		return closed("configure the program to listen on "+p.wildcard().String(), "the program listens only on "+List(atPort))
+		fix := "configure the program to listen on " + p.wildcard().String()
+		return closed(fix, "the program listens only on "+List(atPort))
 	}
 	message := fmt.Sprintf("no program of %s listens on port %d/%s", p.Owner, p.Number, p.Protocol)
 	if len(otherPorts) == 0 {
 		return closed("start the program, or compare the port with its configuration", message)
 	}
 	otherPorts = slices.Compact(slices.Sorted(slices.Values(otherPorts)))
-	result := closed("connect to a port on which the program listens", message+"; clients can connect only at port "+list(otherPorts))
+	message += "; clients can connect only at port " + list(otherPorts)
+	result := closed("connect to a port on which the program listens", message)
 	result.OtherPorts = otherPorts
 	return result
 }
