@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -63,23 +62,4 @@ func (b *Backend) probeExit(ctx context.Context, p *parts, spec exitroute.Spec, 
 		Code: cause.ExitSilent, Subject: n.Exit, Mend: "on node " + n.Exit + ": stellar check",
 		Message: fmt.Sprintf("network %s has no internet access: its exit %s does not answer a probe through the tunnel (%v)", n.Name, n.Exit, result.Err),
 	}, nil
-}
-
-// misroutedExit returns a finding if the kernel does not route a container's packets into the tunnel, although it should.
-func misroutedExit(spec exitroute.Spec, n exits.Network, routes []egress.DefaultRoute, target netip.Addr) (cause.Finding, error) {
-	for _, r := range routes {
-		if r.IPv6 || r.Ingress == "" || spec.Treatment(r.Ingress, r.Addr) != exitroute.Routed {
-			continue
-		}
-		link, err := egress.ForwardingLink(r.Ingress, r.Addr, target)
-		if err != nil || link == spec.Tunnel {
-			return cause.Finding{}, err
-		}
-		return cause.Finding{
-			Code: cause.Exit, Subject: n.Name, Mend: cause.FixRestart(),
-			Message: fmt.Sprintf("network %s has no internet access: the host routes its packets to %s instead of %s, which leads to its exit %s",
-				n.Name, cmp.Or(link, "nowhere"), spec.Tunnel, n.Exit),
-		}, nil
-	}
-	return cause.Finding{}, nil
 }

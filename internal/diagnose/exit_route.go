@@ -114,6 +114,25 @@ func (m exitMember) pathProblem(state exits.State, r egress.DefaultRoute, target
 	return misroutedExit(state.Spec, m.network, []egress.DefaultRoute{r}, target)
 }
 
+// misroutedExit returns a finding if the kernel does not route a container's packets into the tunnel, although it should.
+func misroutedExit(spec exitroute.Spec, n exits.Network, routes []egress.DefaultRoute, target netip.Addr) (cause.Finding, error) {
+	for _, r := range routes {
+		if r.IPv6 || r.Ingress == "" || spec.Treatment(r.Ingress, r.Addr) != exitroute.Routed {
+			continue
+		}
+		link, err := egress.ForwardingLink(r.Ingress, r.Addr, target)
+		if err != nil || link == spec.Tunnel {
+			return cause.Finding{}, err
+		}
+		return cause.Finding{
+			Code: cause.Exit, Subject: n.Name, Mend: cause.FixRestart(),
+			Message: fmt.Sprintf("network %s has no internet access: the host routes its packets to %s instead of %s, which leads to its exit %s",
+				n.Name, cmp.Or(link, "nowhere"), spec.Tunnel, n.Exit),
+		}, nil
+	}
+	return cause.Finding{}, nil
+}
+
 // routeProblems returns a finding for each container whose default route does not lead to its exit.
 func routeProblems(state exits.State, members []exitMember) (findings []cause.Finding) {
 	for _, m := range members {

@@ -82,7 +82,7 @@ var Kinds = []Kind{
 	{Code: Exit, Traits: Transient},
 	{Code: ExitSilent, Traits: Transient},
 	{Code: ExitDNS},
-	{Code: ExitUnused},
+	{Code: ExitUnused, Scope: Cluster},
 
 	// Ports.
 	{Code: PortForward, Scope: SeveralNodes, Noun: "port"},
