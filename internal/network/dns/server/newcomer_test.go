@@ -37,13 +37,13 @@ func TestAwaitsClientsProject(t *testing.T) {
 				s.zone.Apply(zone.Update{Hosts: []zone.Host{leaseHost(at, "app", ipam.Service{}, ipam.LeaseNames{Project: "blog"})}})
 			})
 		}
-		const both = "172.16.0.2 172.16.0.3"
-		want("without an agent", "172.16.0.4", both, 0)
+		const ambiguous = ""
+		want("without an agent", "172.16.0.4", ambiguous, 0)
 		s.feeds.Add(1)
 		start("172.16.0.4")
 		want("a container that is starting", "172.16.0.4", "172.16.0.3", zone.ClientTimeout/2)
-		want("a client without a host", "172.16.0.5", both, zone.ClientTimeout)
-		want("its next query", "172.16.0.5", both, 0)
+		want("a client without a host", "172.16.0.5", ambiguous, zone.ClientTimeout)
+		want("its next query", "172.16.0.5", ambiguous, 0)
 		s.zone.Apply(zone.Update{Gone: []netip.Addr{addr("172.16.0.4")}})
 		start("172.16.0.4")
 		want("a container that restarts", "172.16.0.4", "172.16.0.3", zone.ClientTimeout/2)

@@ -79,7 +79,7 @@ func (z *Zone) leaseAt(a netip.Addr) Host {
 
 // noteLostLease calls noteDeparture for the names of a container, unless it still has its address. The caller has locked z.
 func (z *Zone) noteLostLease(old Host) {
-	if old.Name == "" || z.leaseAt(old.Addr).Owner == old.Owner {
+	if now := z.leaseAt(old.Addr); now.Name != "" && now.Owner == old.Owner {
 		return
 	}
 	claim := z.claimOf(&old)

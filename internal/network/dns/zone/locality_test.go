@@ -9,6 +9,7 @@ import (
 	"github.com/miekg/dns"
 
 	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/internal/testx/dnstest"
 	"stellar.io/stellar/ipam"
 )
@@ -190,7 +191,7 @@ func TestNearest(t *testing.T) {
 func TestNearestStaysInTheProject(t *testing.T) {
 	t.Parallel()
 	z := sitesZone(t, "home")
-	z.Apply(Update{Hosts: []Host{
+	z.Apply(Update{Splits: project.Splits{"shop": {"cloud", "home"}}, Hosts: []Host{
 		{Addr: addr(fromContainer), Network: "default", Node: "home", Name: "shop-app", Project: "shop"},
 		{Addr: addr("172.16.0.6"), Network: "default", Node: "cloud", Name: "shop-db", Services: []string{"db"}, Project: "shop"},
 		{Addr: addr("172.16.8.2"), Network: "default", Node: "home", Name: "blog-db", Services: []string{"db"}, Project: "blog"},

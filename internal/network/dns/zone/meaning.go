@@ -92,7 +92,7 @@ func decide(c client, claims []Claim, splits project.Splits) Meaning {
 		m.Reason, m.Namesakes = ReasonUnknown, claims
 		return m
 	}
-	nearest, rest := partition(claims, func(claim *Claim) bool { return c.scopeOf(claim, splits) == m.scope })
+	nearest, rest := partition(claims, func(claim Claim) bool { return c.scopeOf(&claim, splits) == m.scope })
 	m.Claims, m.Namesakes = nearest, rest
 	switch {
 	case m.scope == inOtherNamespace:
@@ -102,7 +102,7 @@ func decide(c client, claims []Claim, splits project.Splits) Meaning {
 		m.Reason = ReasonAmbiguous
 		return m
 	}
-	replicas, rest := partition(rest, func(claim *Claim) bool { return claim.sharesNamesWithAny(nearest, splits) })
+	replicas, rest := partition(rest, func(claim Claim) bool { return claim.sharesNamesWithAny(nearest, splits) })
 	m.Claims, m.Namesakes = claims[:len(nearest)+len(replicas)], rest
 	if !slices.ContainsFunc(m.Claims, Claim.Runs) {
 		m.Reason = ReasonStopped
@@ -177,11 +177,12 @@ func (c *Claim) identity() project.Identity {
 // Runs reports whether the container has an address in the network.
 func (c Claim) Runs() bool { return c.presence == running }
 
-// partition moves the claims that match to the front, and returns both parts.
-func partition(claims []Claim, match func(*Claim) bool) (matching, rest []Claim) {
+// partition moves the claims that match to the front, and returns both parts. match gets a copy, because a pointer would
+// move the caller's buffer to the heap.
+func partition(claims []Claim, match func(Claim) bool) (matching, rest []Claim) {
 	n := 0
 	for i := range claims {
-		if match(&claims[i]) {
+		if match(claims[i]) {
 			claims[n], claims[i] = claims[i], claims[n]
 			n++
 		}

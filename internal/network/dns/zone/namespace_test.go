@@ -45,7 +45,7 @@ func TestNoNameLeadsIntoAnotherNamespace(t *testing.T) {
 	)
 	wantResolved(t, z, prodApp, dns.TypeA, map[string]string{
 		"db": prodDB, "db.edge.": prodDB, "nearest.db": prodDB, "cache": "172.20.0.6", "queue": "",
-		"mail": "NXDOMAIN", "mail.edge.": "NXDOMAIN", "mail.edge.stellar.internal": "NXDOMAIN", "nearest.mail": "NXDOMAIN", "redis2": "NXDOMAIN",
+		"mail": "NXDOMAIN", "mail.edge.": "NXDOMAIN", "mail.edge.stellar.internal": "NXDOMAIN", "nearest.mail.": "NXDOMAIN", "redis2": "NXDOMAIN",
 	})
 	wantResolved(t, z, prodApp, dns.TypeSRV, map[string]string{"_5432._tcp.db.": "db.edge." + Domain + ":5432"})
 	wantResolved(t, z, stagingApp, dns.TypeA, map[string]string{"db": stagingDB, "cache": "172.20.0.7"})

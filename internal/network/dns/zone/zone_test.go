@@ -227,7 +227,7 @@ func TestHashCollision(t *testing.T) {
 		{Host{Addr: one, Name: a}, "172.16.0.2", ""},
 		{Host{Addr: two, Name: b}, "172.16.0.2", "172.16.0.3"},
 		{Host{Addr: one}, "", "172.16.0.3"},
-		{Host{Addr: one, Name: a, Secondary: []string{b}}, "172.16.0.2", "172.16.0.2 172.16.0.3"},
+		{Host{Addr: one, Name: a, Secondary: []string{b}}, "172.16.0.2", ""},
 		{Host{Addr: two}, "172.16.0.2", "172.16.0.2"},
 		{Host{Addr: one}, "", ""},
 	} {
