@@ -5,6 +5,7 @@ package packaging
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -136,7 +137,6 @@ func TestBootWithBrokenAgent(t *testing.T) {
 	s.runLookup("proxy", "proxy", "containerd.io/restart.status=running")
 	s.await("proxy")
 	s.run("systemctl", "stop", "stellar")
-	s.run("sh", "-ec", `echo "$0" >/var/lib/stellar/exits.json`, savedExit)
 	// On a real disk, containerd takes longer to start than systemd pauses between two attempts of the agent.
 	s.run("sh", "-ec", dropIn("containerd", "ExecStartPre=/bin/sleep 2"))
 
@@ -160,6 +160,8 @@ func TestBootWithBrokenAgent(t *testing.T) {
 		t.Log("containerd and Docker start although the agent", broken.how)
 		s.run("sh", "-ec", repair+"; "+broken.script)
 		s.cutPower()
+		// The cluster has no exit, so an agent that starts during the repair would remove the exit from this file.
+		s.writeToDisk("/var/lib/stellar/exits.json", savedExit)
 		s.powerOn()
 		s.lease()
 		s.awaitActive("docker") // This one wait, of a minute, includes the wait for containerd.
@@ -225,6 +227,14 @@ func (s *server) cutPower() {
 		}
 		return nil
 	})
+}
+
+// writeToDisk replaces a file of a machine that is off.
+func (s *server) writeToDisk(file, content string) {
+	s.t.Helper()
+	if err := os.WriteFile(filepath.Join(s.disk, "upper", file), []byte(content), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 // boot starts the machine from its disk, without a network, and waits for containerd.
