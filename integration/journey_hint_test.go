@@ -219,8 +219,6 @@ func (j *journey) stellar(m *node, args []string) (string, error) {
 	return out.String(), err
 }
 
-func (m *node) configFile() string { return m.flags[slices.Index(m.flags, "--config")+1] }
-
 // systemctl stops, starts or restarts the agent.
 func (m *node) systemctl(verb string) {
 	m.t.Helper()
