@@ -8,7 +8,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/linux/probe"
 )
 
 // Probe is the result of sending test packets from a temporary endpoint.
