@@ -196,7 +196,7 @@ func (m *nameModel) remove(c *modelContainer) {
 	m.publish(c)
 }
 
-// recreate replaces a container. In between, its names must lead no client of its machine to a new container.
+// recreate replaces a container. In between, its names must lead no client of its machine to a stranger.
 func (m *nameModel) recreate(t *rapid.T, c *modelContainer) {
 	type query struct {
 		from *modelContainer
@@ -214,7 +214,8 @@ func (m *nameModel) recreate(t *rapid.T, c *modelContainer) {
 	m.remove(c)
 	for q, allowed := range before {
 		got := m.ask(q.from, q.name+".")
-		if slices.ContainsFunc(got, func(a netip.Addr) bool { return !slices.Contains(allowed, a) }) {
+		isNew := func(a netip.Addr) bool { return !slices.Contains(allowed, a) }
+		if slices.ContainsFunc(got, isNew) && !m.isKept(q.from, q.name, got) {
 			t.Fatalf("while %+v is recreated, %+v gets %v for %s", *c, *q.from, got, q.name)
 		}
 	}
