@@ -65,7 +65,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.doubt("guard", c.guard(ctx))
 	c.doubt("allowed sources", c.ingress(ctx))
 	c.doubt("arp", c.answers(ctx))
-	c.doubt("large packets", c.paths(ctx))
+	c.doubt("large packets", c.pathMTUs(ctx))
 	c.doubt("addresses in use", c.uses())
 	c.doubt("published ports", c.shadowed())
 	c.doubt("runtime", c.runtimes(ctx))

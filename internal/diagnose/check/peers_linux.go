@@ -5,8 +5,13 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/probe"
 	"stellar.io/stellar/netsetup"
 )
 
@@ -76,4 +81,48 @@ func (c *collector) residents(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// pathMTUs tests whether the largest packets of this node's containers reach the peers' hosts. It sends none that
+// exceeds an uplink's MTU, because that has its own finding.
+func (c *collector) pathMTUs(ctx context.Context) error {
+	size := 0
+	for _, e := range c.f.Endpoints {
+		if l, ok := c.f.Link(e.HostIfname); ok {
+			size = max(size, l.MTU)
+		}
+	}
+	for _, name := range c.f.Uplinks {
+		if l, ok := c.f.Link(name); ok {
+			size = min(size, l.MTU)
+		}
+	}
+	if size == 0 {
+		return nil
+	}
+	host, err := nsx.Current() // The goroutines below may run in another network namespace.
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	var group errgroup.Group
+	for i := range c.f.Peers[:min(len(c.f.Peers), maxSamples)] {
+		p := &c.f.Peers[i]
+		if !p.Address.Addr().Is4() || p.Silent != "" || p.Tunnel {
+			continue
+		}
+		group.Go(func() error {
+			result := probe.In(int(host.Fd())).Send(ctx, probe.PathMTU{
+				Target: p.Address.Addr(), Expected: size, Tries: 3, Interval: 20 * time.Millisecond, Wait: 250 * time.Millisecond,
+			})
+			if result.Outcome == probe.NotSent {
+				return result.Err
+			}
+			if result.OK() && result.MTU < size {
+				p.Passes, p.Sent = result.MTU, size
+			}
+			return nil
+		})
+	}
+	return group.Wait()
 }
