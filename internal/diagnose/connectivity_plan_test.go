@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/probe"
 )
 
 func TestPairs(t *testing.T) {
@@ -214,7 +216,13 @@ func TestBestGateway(t *testing.T) {
 
 func TestMTUProblem(t *testing.T) {
 	t.Parallel()
-	if got := mtuProblem(1500, 1500, nil) + mtuProblem(0, 1500, nil) + mtuProblem(1400, 1500, nil); got != "no answerthe path MTU is 1400 bytes, expected 1500" {
-		t.Error(got)
+	for want, result := range map[string]probe.Result{
+		"":          {Outcome: probe.Answered, MTU: 1500},
+		"no answer": {Outcome: probe.Silent, Err: errors.New("no answer")},
+		"the path MTU is 1400 bytes, expected 1500": {Outcome: probe.Answered, MTU: 1400},
+	} {
+		if got := describeResult(0, requireMTU(result, 1500)); got.Problem != want || got.MTU != result.MTU {
+			t.Errorf("got %+v, want the problem %q", got, want)
+		}
 	}
 }

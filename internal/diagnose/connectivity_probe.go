@@ -77,11 +77,7 @@ func (b *Backend) probePath(ctx context.Context, p *parts, from probe.Source, pa
 		result := from.Send(ctx, probe.PathMTU{
 			Target: path.Target, Expected: expected, Tries: 2, Interval: echoInterval, Wait: echoTimeout,
 		})
-		if result.OK() && result.MTU < expected {
-			result.Outcome = probe.Silent
-			result.Err = fmt.Errorf("the path MTU is %d bytes, expected %d", result.MTU, expected)
-		}
-		return result
+		return requireMTU(result, expected)
 	}
 	echo := probe.Echo{Target: path.Target, Count: 3, Size: 56, Interval: echoInterval, Timeout: echoTimeout}
 	result := from.Send(ctx, echo)
@@ -90,6 +86,15 @@ func (b *Backend) probePath(ctx context.Context, p *parts, from probe.Source, pa
 	}
 	if tcp := probeDiscardPort(ctx, from, path.Target, path.Listens); !tcp.OK() && b.isPathAtFault(ctx, p, path) {
 		result.Outcome, result.Err = tcp.Outcome, fmt.Errorf("ping passes, but TCP does not: %w", tcp.Err)
+	}
+	return result
+}
+
+// requireMTU turns the result of a PathMTU probe into a failure if packets of the expected size are lost.
+func requireMTU(result probe.Result, expected int) probe.Result {
+	if result.OK() && result.MTU < expected {
+		result.Outcome = probe.Silent
+		result.Err = fmt.Errorf("the path MTU is %d bytes, expected %d", result.MTU, expected)
 	}
 	return result
 }

@@ -89,7 +89,7 @@ func TestWhatAContainerNeeds(t *testing.T) {
 				needs = append(needs, "default")
 			}
 			for _, target := range testTopology.targets(e, all, samples) {
-				needs = append(needs, fmt.Sprint(target.What, " by ", target.By))
+				needs = append(needs, fmt.Sprint("network ", testNetworks[target.Addr.As4()[2]], " by ", target.By))
 			}
 			got = append(got, e.Ifname+": "+strings.Join(needs, ", "))
 		}

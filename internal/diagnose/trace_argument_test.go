@@ -39,13 +39,13 @@ func TestStandIns(t *testing.T) {
 		"vpn":             {"vpn", "vpn"},
 		"nobody":          {"nobody", "nobody"},
 	} {
-		from, to := d.sourceEnd(typed), d.destinationEnd(typed, typedEnd{})
-		if from.traced != want.asSource || to.traced != want.asDestination {
-			t.Errorf("%s is traced as %s and %s, want %+v", typed, from.traced, to.traced, want)
+		from, to := d.sourceArgument(typed), d.destinationArgument(typed, argument{})
+		if from.name != want.asSource || to.name != want.asDestination {
+			t.Errorf("%s is traced as %s and %s, want %+v", typed, from.name, to.name, want)
 		}
 	}
-	from := d.sourceEnd("torrent")
-	if err := refuseSharedNamespace(from, d.destinationEnd("vpn", from)); err == nil {
+	from := d.sourceArgument("torrent")
+	if err := refuseSharedNamespace(from, d.destinationArgument("vpn", from)); err == nil {
 		t.Error("a trace from a sidecar to its main container is not refused")
 	}
 }
@@ -57,7 +57,7 @@ func TestDetachedSidecarIsTheCause(t *testing.T) {
 	torrent.Detached = true
 	d := dockerNames(vpn, torrent)
 	working := api.Trace{Hops: []api.TraceHop{{Hop: 1, State: api.TraceOK}}}
-	got, err := d.withStandIn(d.sourceEnd("torrent"), working, nil)
+	got, err := d.withStandIn(d.sourceArgument("torrent"), working, nil)
 	if err != nil || got.Cause == nil || got.Cause.Code != cause.Sidecar || !strings.HasSuffix(got.Cause.Mend, "docker restart media-torrent-1") {
 		t.Errorf("the cause is %+v, and the error %v", got.Cause, err)
 	}

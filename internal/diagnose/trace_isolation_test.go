@@ -18,10 +18,10 @@ func TestIsolationFix(t *testing.T) {
 		dockerService("blog", "web", "server", []string{"edge"}, nil),
 		dockerService("diary", "api", "home", []string{"back", "edge"}, nil),
 	)
-	d.clients = []entry{{node: "server", name: "client:laptop", network: "edge", client: true, address: netip.MustParseAddr("10.64.0.9")}}
+	d.clients = []entry{{node: "server", name: "client:laptop", network: "edge", isClient: true, address: netip.MustParseAddr("10.64.0.9")}}
 	endAt := func(i int) traceEnd {
 		e := d.endpoints[i]
-		return traceEnd{id: e.node, TraceEnd: api.TraceEnd{Kind: api.TraceContainer, Node: string(e.node), Namespace: "moby", Container: e.ref.Container, Address: e.address}}
+		return traceEnd{nodeID: e.node, TraceEnd: api.TraceEnd{Kind: api.TraceContainer, Node: string(e.node), Namespace: "moby", Container: e.ref.Container, Address: e.address}}
 	}
 	app, db, apiInBack := endAt(0), endAt(1), endAt(3)
 	detached := db
