@@ -83,15 +83,12 @@ func isError(f api.CheckFinding) bool { return f.Severity == api.SeverityError }
 
 // pathFrom returns the path from an endpoint to an address of its network that lies behind its gateway.
 func (f *Facts) pathFrom(e netsetup.Endpoint, in Inside) trace.Facts {
-	path := trace.Facts{
-		Node: f.Node, AgentDown: f.AgentDown != "", Network: f.Network, Subnet: f.Subnet,
-		Routed: f.Routed || e.Apart, BridgeName: f.Bridge, Gateway: f.Gateway, Secondary: !in.Out,
-		Local:    api.TraceEnd{Kind: api.TraceContainer, Namespace: e.Owner.Namespace, Container: e.Owner.ID, Address: e.Addr},
-		Remote:   api.TraceEnd{Kind: api.TraceContainer, Address: neighbourOf(e.Addr)},
-		Endpoint: trace.Endpoint{Siblings: in.Siblings},
-		Place:    trace.Place{PID: in.PID, Ifname: e.Ifname, HostIfname: e.HostIfname, MAC: f.MACs[e.Addr]},
-		Host:     &f.Snapshot, Container: in.IPv4,
-	}
+	path := f.senderAt(e.Addr, e.HostIfname).Facts
+	path.Local.Namespace, path.Local.Container = e.Owner.Namespace, e.Owner.ID
+	path.Remote = api.TraceEnd{Kind: api.TraceContainer, Address: neighbourOf(e.Addr)}
+	path.Routed, path.Gateway = f.Routed || e.Apart, f.Gateway
+	path.Ifname, path.MAC, path.PID = e.Ifname, f.MACs[e.Addr], in.PID
+	path.Container, path.Secondary, path.Endpoint.Siblings = in.IPv4, !in.Out, in.Siblings
 	if path.Routed {
 		path.Gateway = netsetup.RoutedGateway
 	}

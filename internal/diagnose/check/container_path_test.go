@@ -150,6 +150,16 @@ func TestContainerPath(t *testing.T) {
 	}
 }
 
+// A node that has been removed, or is still starting, does not know its subnet and gateway.
+func TestContainersWithoutSubnet(t *testing.T) {
+	t.Parallel()
+	f := healthy()
+	f.Subnet, f.Gateway = netip.Prefix{}, netip.Addr{}
+	if found := evaluate(f); len(found) != 0 {
+		t.Errorf("got %+v", found)
+	}
+}
+
 // tracedCause returns the code of the first broken hop from the container to node b, and back.
 func (c containerFixture) tracedCause() string {
 	path := c.f.pathFrom(c.f.Endpoints[0], *c.in)

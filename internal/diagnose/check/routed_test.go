@@ -81,9 +81,9 @@ func TestJudgeRouted(t *testing.T) {
 		{"host end on a bridge", func(f *Facts) { link(f, "vethx").MasterIndex = 2 }, cause.HostLinkBridge, "is a port of eth0"},
 		{"container's end down", func(f *Facts) { link(f, "vethx").Flags &^= net.FlagRunning }, cause.ContainerLinkDown, ""},
 		{"a rule leads elsewhere", func(f *Facts) {
-			fakehost.Of(&f.Snapshot).AddRoute("172.16.0.2/32 dev eth0 table 7")
+			fakehost.Of(&f.Snapshot).AddRoute("172.16.0.2/32 via 192.0.2.9 dev eth0 table 7")
 			fakehost.Of(&f.Snapshot).AddRule(100, 7)
-		}, cause.RouteRule, "policy rule"},
+		}, cause.RouteRule, "172.16.0.2"},
 		{"neighbour by hand", func(f *Facts) { f.Neighbours[1].HardwareAddr = mac(macB) }, cause.Neighbour, "172.16.0.1"},
 		{"neighbour by hand, the container's not known", func(f *Facts) { f.Neighbours[1].HardwareAddr, f.MACs = mac(macB), nil }, "", ""},
 		{"a container with a hardware address of its own", func(f *Facts) {
