@@ -54,16 +54,16 @@ func (p *parts) isClient(a netip.Addr) (yes bool) {
 
 // addClients adjusts a trace whose source or destination is a WireGuard client of this node. The tunnel device serves
 // as the client's host interface.
-func (b *Backend) addClients(ctx context.Context, p *parts, f *trace.Facts, place *trace.Place) {
+func (b *Backend) addClients(ctx context.Context, p *parts, f *trace.Facts) {
 	device := b.cfg.Tunnel.Interface
 	for _, c := range p.clients() {
 		if c.Addr == f.Remote.Address {
-			place.RemoteIfname = device
+			f.RemoteIfname = device
 		}
 		if c.Addr != f.Local.Address {
 			continue
 		}
-		place.HostIfname, f.Client = device, &trace.Client{Connected: c.Connected, Handshake: c.Contact.Handshake}
+		f.HostIfname, f.Client = device, &trace.Client{Connected: c.Connected, Handshake: c.Contact.Handshake}
 		var host check.Facts
 		b.knownPorts(p, &host)
 		if !c.Connected && host.CollectFilters(ctx) == nil {

@@ -260,7 +260,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	b.knownPorts(p, &g.Facts)
 	g.Takeover, g.Clients = p.TakeoverHint(), p.clients()
 	g.OutOfRaft = p.OutOfRaft()
-	p.View(func(s *ipam.State) { g.Containers = insidesOf(s, endpoints, g.DNS) })
+	p.View(func(s *ipam.State) { g.Containers = interfacesOf(s, endpoints, g.DNS) })
 	if up, changed, err := p.Agent.Containerd(); !up && err != nil {
 		g.Machine.Containerd.Down = fmt.Sprintf("%v (for %s)", err, time.Since(changed).Round(time.Second))
 	}

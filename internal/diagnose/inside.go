@@ -11,9 +11,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// insidesOf returns the expected network configuration of each running container. dns is the DNS server's address, or
+// interfacesOf returns the expected network configuration of each running container. dns is the DNS server's address, or
 // zero if DNS is disabled.
-func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out []check.Inside) {
+func interfacesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out []check.ContainerInterface) {
 	endpoints = slices.DeleteFunc(slices.Clone(endpoints), func(e agent.Endpoint) bool { return e.DockerAddress.IsValid() }) // Docker configures these interfaces.
 	containers := map[events.Key][]agent.Endpoint{}
 	for _, e := range endpoints {
@@ -27,7 +27,7 @@ func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out [
 			continue
 		}
 		all := containers[e.Key]
-		in := check.Inside{
+		in := check.ContainerInterface{
 			Who: e.Key.String(), Ifname: e.Ifname, HostIfname: e.HostIfname, Address: e.Address, Out: e.DefaultRoute, PID: e.PID, NetNS: e.NetNS,
 			Network: e.Network, IPv6Address: e.IPv6Address, SkipDefault: !t.shouldHaveDefaultRoute(e, all), DockerResolver: e.DockerResolver && dns.IsValid(),
 		}

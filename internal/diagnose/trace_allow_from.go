@@ -37,18 +37,18 @@ func (b *Backend) addAllowFrom(p *parts, s api.TraceSideSpec, f *trace.Facts) er
 
 // ingressOf evaluates a connection from a source that is no container or node. Its fix allows
 // that one address.
-func ingressOf(network string, allowed ipam.AllowFrom, source netip.Addr, member bool) trace.Wall {
+func ingressOf(network string, allowed ipam.AllowFrom, source netip.Addr, member bool) trace.Policy {
 	switch {
 	case member:
-		return trace.Wall{Rule: fmt.Sprintf("%s belongs to a member of the cluster", source)}
+		return trace.Policy{Rule: fmt.Sprintf("%s belongs to a member of the cluster", source)}
 	case allowed.Contains(source):
-		return trace.Wall{Rule: fmt.Sprintf("network %s accepts %s (--allow-from %s)", network, source, allowed)}
+		return trace.Policy{Rule: fmt.Sprintf("network %s accepts %s (--allow-from %s)", network, source, allowed)}
 	}
 	wider := source.String()
 	if allowed != ipam.AllowNone {
 		wider = string(allowed) + "," + wider
 	}
-	return trace.Wall{
+	return trace.Policy{
 		Rule: fmt.Sprintf("network %s accepts no connection from %s to a container's address (--allow-from %s); published ports are not affected", network, source, allowed),
 		Fix:  admissionFix(network, wider, source),
 	}
@@ -64,22 +64,22 @@ func admissionFix(network, allowList string, source netip.Addr) cause.Fix {
 
 // guestRefusal evaluates a connection from an address on one of this node's Docker bridges. The result is zero unless
 // the destination's network refuses Docker's other containers.
-func (p *parts) guestRefusal(src, dst netip.Addr) (trace.Wall, error) {
+func (p *parts) guestRefusal(src, dst netip.Addr) (trace.Policy, error) {
 	bridge, err := p.Net.BlockedGuest(src, dst)
 	if bridge == "" {
-		return trace.Wall{}, err
+		return trace.Policy{}, err
 	}
 	n, _ := p.networkOf(dst)
 	var allowed ipam.AllowFrom
 	p.View(func(s *ipam.State) { allowed = s.AllowFrom(n.Name) })
-	return guestWall(n.Name, allowed, src, bridge), nil
+	return guestPolicy(n.Name, allowed, src, bridge), nil
 }
 
-// guestWall describes a network's refusal of a source on one of Docker's bridges.
-func guestWall(network string, allowed ipam.AllowFrom, src netip.Addr, bridge string) trace.Wall {
+// guestPolicy describes a network's refusal of a source on one of Docker's bridges.
+func guestPolicy(network string, allowed ipam.AllowFrom, src netip.Addr, bridge string) trace.Policy {
 	fix := admissionFix(network, strings.Replace(string(allowed), string(ipam.AllowPrivate), src.String(), 1), src)
 	fix.Caveat = fix.Caveat.And(cause.Caveat{Effect: "it closes them to other private addresses"})
-	return trace.Wall{
+	return trace.Policy{
 		Rule: fmt.Sprintf("%s is on Docker's bridge %s, and network %s admits other Docker networks only if --allow-from names their addresses in place of private; "+
 			"published ports are not affected", src, bridge, network),
 		Fix: fix,

@@ -15,11 +15,11 @@ func TestWiderAllowListHasCaveat(t *testing.T) {
 	source := netip.MustParseAddr("172.17.0.2")
 	for _, tt := range []struct {
 		name        string
-		wall        trace.Wall
+		wall        trace.Policy
 		fix, effect string
 	}{
 		{"an unlisted source", ingressOf("shop", ipam.AllowNone, source, false), "stellar network set shop --allow-from 172.17.0.2", "opens every port"},
-		{"another Docker network", guestWall("shop", ipam.AllowPrivate, source, "docker0"), "stellar network set shop --allow-from 172.17.0.2", "closes them to other private addresses"},
+		{"another Docker network", guestPolicy("shop", ipam.AllowPrivate, source, "docker0"), "stellar network set shop --allow-from 172.17.0.2", "closes them to other private addresses"},
 	} {
 		hop := trace.Admission("a", api.TraceEnd{Address: source}, tt.wall)[0]
 		if hop.Mend != tt.fix || !strings.Contains(hop.Caveat.Effect, tt.effect) {

@@ -28,22 +28,22 @@ func (b *Backend) closePath(p *parts, f *trace.Facts, viaTunnel bool) {
 	isMetrics := f.Port != 0 && netip.AddrPortFrom(to.Address, f.Port) == b.cfg.OpenMetrics()
 	switch {
 	case p.isClient(to.Address) && (!f.Answering || from.Kind == api.TraceOutside):
-		f.Closed = trace.Wall{
+		f.Closed = trace.Policy{
 			Rule: "only nodes and other laptops and phones may connect to a laptop or phone",
 			Fix:  cause.Fix{Text: "let the laptop or phone open the connection"},
 		}
 	case !toHost || isMetrics:
 	case f.Answering && viaTunnel:
-		f.Closed = trace.Wall{Rule: "a container does not reach another node's programs through the tunnel", Fix: b.hostServiceFix(p, from.Address, f.Port)}
+		f.Closed = trace.Policy{Rule: "a container does not reach another node's programs through the tunnel", Fix: b.hostServiceFix(p, from.Address, f.Port)}
 	case !f.Answering && f.Secondary && !viaTunnel && b.dropsSecondary(p, f):
-		f.Closed = trace.Wall{
+		f.Closed = trace.Policy{
 			Rule: "the container's default route is not Stellar's, so it does not reach a host at that host's address in the cluster",
 			Fix:  cause.Fix{Text: "let it use the host's LAN or public address, by the name " + nodeDomainName(to.Node)},
 		}
 	default:
 	}
 	if f.Closed.Rule != "" { // A grant or an allow-list would not help.
-		f.Wall, f.Ingress = trace.Wall{}, trace.Wall{}
+		f.Isolation, f.Ingress = trace.Policy{}, trace.Policy{}
 	}
 }
 

@@ -66,19 +66,19 @@ func connectionHop(node string, port uint16, side api.TraceSide, err error) api.
 // the trace has no port, the hop names the port on which the container listens. The result is nil in these cases:
 //   - The container is not the destination, or is an external service.
 //   - The sockets cannot be read. This is harmless, because the hop only adds detail to the connection test.
-func (p *parts) inspectListeners(f *trace.Facts, place trace.Place) *api.TraceHop {
-	if !f.Answering || place.NS < 0 || trace.IsExternal(f.Local) {
+func (p *parts) inspectListeners(f *trace.Facts) *api.TraceHop {
+	if !f.Answering || f.NS < 0 || trace.IsExternal(f.Local) {
 		return nil
 	}
-	sockets, err := procfs.BoundSockets(place.NS, "tcp")
+	sockets, err := procfs.BoundSockets(f.NS, "tcp")
 	if err != nil {
 		return nil
 	}
 	if f.Port == 0 {
 		return trace.AnyListener(f.Node, sockets)
 	}
-	devices, _ := procfs.ListeningDevices(place.NS, f.Port) // Without sock_diag, the addresses alone must do.
-	if hop := trace.BoundListener(f, place.Ifname, devices, p.areDockerNeighbours(f)); hop != nil {
+	devices, _ := procfs.ListeningDevices(f.NS, f.Port) // Without sock_diag, the addresses alone must do.
+	if hop := trace.BoundListener(f, f.Ifname, devices, p.areDockerNeighbours(f)); hop != nil {
 		return hop
 	}
 	return new(trace.Listener(f, sockets))
@@ -94,10 +94,10 @@ func (p *parts) areDockerNeighbours(f *trace.Facts) bool {
 
 // inspectCaptures warns if a program in the local container of a connected network captures packets, and misses the
 // packets of another machine.
-func inspectCaptures(f *trace.Facts, place trace.Place) []api.TraceHop {
-	if place.NS < 0 || f.SameNode || !f.ConnectedAddress.IsValid() {
+func inspectCaptures(f *trace.Facts) []api.TraceHop {
+	if f.NS < 0 || f.SameNode || !f.ConnectedAddress.IsValid() {
 		return nil
 	}
-	devices, _ := procfs.CapturingDevices(place.NS) // The hop only adds detail.
-	return trace.MissedByCapture(f, place.Ifname, devices)
+	devices, _ := procfs.CapturingDevices(f.NS) // The hop only adds detail.
+	return trace.MissedByCapture(f, f.Ifname, devices)
 }

@@ -45,19 +45,19 @@ func (p *parts) onDockerBridges(f *trace.Facts) {
 //
 // A container with a label or in a connected network may have both a Docker interface and a Stellar interface.
 // Packets to a host or to the outside take the default route, which leads to Docker's bridge. For such packets,
-// leaveByDocker stores Docker's address, bridge and interface in f and place.
-func (p *parts) leaveByDocker(f *trace.Facts, place *trace.Place) error {
+// leaveByDocker stores Docker's address, bridge and interface in f.
+func (p *parts) leaveByDocker(f *trace.Facts) error {
 	leavesNetworks := !f.Answering && f.Remote.Kind != api.TraceContainer
-	if !f.Secondary || !leavesNetworks || p.routesThroughStellar(f) || place.NS < 0 {
+	if !f.Secondary || !leavesNetworks || p.routesThroughStellar(f) || f.NS < 0 {
 		return nil
 	}
 	f.Bound = false
-	link, err := egress.ContainerLink(place.NS)
+	link, err := egress.ContainerLink(f.NS)
 	if err != nil || link.Bridge == "" {
 		return err
 	}
-	f.Lease, f.Local.Address, f.Wall = f.Local.Address, link.Addr, trace.Wall{}
+	f.Lease, f.Local.Address, f.Isolation = f.Local.Address, link.Addr, trace.Policy{}
 	f.Routed, f.BridgeName, f.Gateway = false, link.Bridge, link.Gateway
-	place.Ifname, place.HostIfname, place.MAC = link.Ifname, link.HostIfname, ""
+	f.Ifname, f.HostIfname, f.MAC = link.Ifname, link.HostIfname, ""
 	return nil
 }

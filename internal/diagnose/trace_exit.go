@@ -46,7 +46,7 @@ func (b *Backend) addExitFacts(ctx context.Context, p *parts, s api.TraceSideSpe
 	}
 	f.Tunnel, _ = p.pathTo(ctx, n.Exit, b.id.Name)
 	f.Tunnel.Device, f.Exit.MTU = state.Spec.Tunnel, cmp.Or(state.Spec.MTU, p.Routes.Wants().Tunnel.MTU)
-	if f.Tunnel.Wrong.Code == "" && !s.Connect {
+	if f.Tunnel.Problem.Code == "" && !s.Connect {
 		f.Exit.Probe, f.Exit.Unsent = b.probeExit(ctx, p, state.Spec, n)
 	}
 	return nil
@@ -114,7 +114,7 @@ func (b *Backend) exitSide(ctx context.Context, p *parts, s api.TraceSideSpec) (
 // forwardingSide inspects how this node forwards packets from another node's transit address to the internet.
 func (b *Backend) forwardingSide(ctx context.Context, p *parts, client netip.Addr, to api.TraceEnd) (api.TraceSide, error) {
 	f := &trace.Facts{
-		Node: b.id.Name, Local: api.TraceEnd{Kind: api.TraceContainer, Address: client}, Remote: api.TraceEnd{Kind: api.TraceOutside, Address: to.Address},
+		NS: -1, Node: b.id.Name, Local: api.TraceEnd{Kind: api.TraceContainer, Address: client}, Remote: api.TraceEnd{Kind: api.TraceOutside, Address: to.Address},
 		BridgeName: p.Routes.Wants().Tunnel.Device,
 		Network:    netip.PrefixFrom(client, client.BitLen()), // A fix for a firewall then admits only the client.
 	}
@@ -126,7 +126,7 @@ func (b *Backend) forwardingSide(ctx context.Context, p *parts, client netip.Add
 		f.HostIP, role.Advertised = s.LinkOf(self), advertised.Addr()
 	})
 	defer f.Close()
-	if err := trace.Collect(ctx, f, trace.Place{NS: -1}); err != nil {
+	if err := trace.Collect(ctx, f); err != nil {
 		return api.TraceSide{}, err
 	}
 	// Stellar's own table admits the clients in a chain that the simulation omits. role.Admits stands for that table.

@@ -66,12 +66,12 @@ func (b *Backend) traceIPv6(ctx context.Context, p *parts, prefix ula.Prefix, f 
 		}
 		for _, peer := range b.ipv6Peers(p) {
 			if peer.Name == f.Remote.Node && peer.Problem.Code != "" {
-				f.Tunnel.Wrong = cmp.Or(f.Tunnel.Wrong, peer.Problem)
+				f.Tunnel.Problem = cmp.Or(f.Tunnel.Problem, peer.Problem)
 			}
 		}
 	}
 	if f.Answering && f.Remote.Kind == api.TraceOutside {
-		f.Ingress = trace.Wall{
+		f.Ingress = trace.Policy{
 			Rule: "IPv6 clients outside the cluster reach a container only at published ports",
 			Fix:  cause.Fix{Text: "publish the port with the label stellar.io/publish, and connect to the host's address"},
 		}

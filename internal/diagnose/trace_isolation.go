@@ -31,11 +31,11 @@ type isolatedEnds struct {
 
 // isolationOf evaluates the isolation of networks for a connection that a local container opens. The replies need no
 // evaluation. The result is zero if the connection stays in its network, or leaves a network that has a way out.
-func isolationOf(plan networks.Plan, f *trace.Facts) trace.Wall {
+func isolationOf(plan networks.Plan, f *trace.Facts) trace.Policy {
 	isFromContainer := f.Local.Kind == api.TraceContainer && !f.Answering
 	isToOwnHost := f.Remote.Kind == api.TraceHost && f.SameNode
 	if len(plan.Networks) < 2 || !isFromContainer || isToOwnHost {
-		return trace.Wall{}
+		return trace.Policy{}
 	}
 	to := f.Remote.Address
 	if f.Remote.Kind == api.TraceHost || to.Is6() {
@@ -44,13 +44,13 @@ func isolationOf(plan networks.Plan, f *trace.Facts) trace.Wall {
 	v, err := plan.Wall(f.Local.Address, to, f.Port)
 	switch {
 	case err != nil, v.Reason == netsetup.SameNetwork, v.Reason == netsetup.WayOut:
-		return trace.Wall{}
+		return trace.Policy{}
 	case v.Reason == netsetup.NotGranted:
-		return trace.Wall{Rule: v.String(), Fix: cause.Fix{Text: grantFix(v.From, v.To, f.Port)}}
+		return trace.Policy{Rule: v.String(), Fix: cause.Fix{Text: grantFix(v.From, v.To, f.Port)}}
 	case v.Reason == netsetup.NoWayOut:
-		return trace.Wall{Rule: v.String(), Fix: cause.Fix{Text: egressFix(v.From)}}
+		return trace.Policy{Rule: v.String(), Fix: cause.Fix{Text: egressFix(v.From)}}
 	}
-	return trace.Wall{Rule: v.String()}
+	return trace.Policy{Rule: v.String()}
 }
 
 // withIsolationFix gives a trace between isolated networks the narrowest fix, and says what else that fix opens. from

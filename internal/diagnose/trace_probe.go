@@ -30,20 +30,20 @@ const (
 var dockerDNSProbe = probe.DNSServer{Server: dnsrelay.Resolver.Addr(), Zone: zone.Domain}
 
 // traceSource returns the source for probes from the local host or container of a trace.
-func traceSource(f *trace.Facts, place trace.Place) probe.Source {
+func traceSource(f *trace.Facts) probe.Source {
 	switch {
 	case f.Local.Kind != api.TraceContainer:
 		return probe.Host()
-	case place.NS < 0:
+	case f.NS < 0:
 		return probe.Unavailable(api.Errorf(api.CodeConflict, "cannot send probes from %s: %s", f.Local, f.ContainerErr))
 	}
-	return probe.In(place.NS)
+	return probe.In(f.NS)
 }
 
 // sendEchoes sends the echo requests of `trace --probe`, and then measures the path's MTU. On a LAN, it takes up to about
 // eight seconds.
-func (p *parts) sendEchoes(ctx context.Context, f *trace.Facts, place trace.Place) (*api.TraceProbe, error) {
-	source, target := traceSource(f, place), f.Remote.Address
+func (p *parts) sendEchoes(ctx context.Context, f *trace.Facts) (*api.TraceProbe, error) {
+	source, target := traceSource(f), f.Remote.Address
 	if f.Local.Kind == api.TraceContainer {
 		if f.Container == nil {
 			return nil, api.Errorf(api.CodeConflict, "cannot send probes from %s: %s", f.Local, f.ContainerErr)
@@ -104,20 +104,20 @@ func (p *parts) expectedMTU(f *trace.Facts) int {
 // queryDNS sends a DNS query from the local container, and records the result in f. The query is normally sent only if
 // the user passed --probe. For a container in a Docker network it is always sent, because it never leaves the
 // container's network namespace.
-func queryDNS(ctx context.Context, f *trace.Facts, place trace.Place, requested bool) {
+func queryDNS(ctx context.Context, f *trace.Facts, requested bool) {
 	query := probe.DNSServer{Server: f.DNS, Zone: zone.Domain}
 	if f.UsesDNSRelay() {
 		query, requested = dockerDNSProbe, true
 	}
-	f.Queried = requested && f.AsksDNS() && place.NS >= 0
+	f.Queried = requested && f.AsksDNS() && f.NS >= 0
 	if f.Queried {
-		f.Query = traceSource(f, place).Send(ctx, query).Err
+		f.Query = traceSource(f).Send(ctx, query).Err
 	}
 }
 
 // connect opens a TCP connection to the traced port, and closes it without sending data.
-func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHop {
-	source := traceSource(f, place)
+func connect(ctx context.Context, f *trace.Facts) api.TraceHop {
+	source := traceSource(f)
 	if f.Bound {
 		source = source.From(f.Local.Address)
 	}

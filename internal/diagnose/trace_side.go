@@ -58,24 +58,24 @@ func (b *Backend) pathSide(ctx context.Context, p *parts, s api.TraceSideSpec, i
 	f.FastPath = p.takesFastPath(s, f, ipv6)
 	if f.PeerSubnet.IsValid() && !ipv6 {
 		f.Tunnel, f.Router = p.pathTo(ctx, s.Remote.Node, b.id.Name)
-		f.Tunnel.Wrong = b.withOwnFirewall(ctx, p, f.Tunnel.Wrong)
+		f.Tunnel.Problem = b.withOwnFirewall(ctx, p, f.Tunnel.Problem)
 		f.NextHop = cmp.Or(f.Router, f.NextHop)
 	}
 	if err := b.addExitFacts(ctx, p, s, f); err != nil {
 		return api.TraceSide{}, err
 	}
-	place := trace.Place{NS: -1, ArrivalMAC: s.ArrivalMAC}
-	b.addClients(ctx, p, f, &place)
-	closeNamespace := p.addLocalContainer(f, &place)
+	f.NS, f.ArrivalMAC = -1, s.ArrivalMAC
+	b.addClients(ctx, p, f)
+	closeNamespace := p.addLocalContainer(f)
 	defer closeNamespace()
 	isToLocalContainer := f.SameNode && s.Remote.Kind == api.TraceContainer
 	if remote, ok := p.endpointAt(s.Remote.Address); ok && (f.Switched || isToLocalContainer) {
-		place.RemoteIfname, place.RemoteMAC = remote.HostIfname, remote.MAC
+		f.RemoteIfname, f.RemoteMAC = remote.HostIfname, remote.MAC
 	}
 	b.closePath(p, f, !f.SameNode && (ipv6 || f.Tunnel.Device != ""))
 	if ipv6 {
 		b.traceIPv6(ctx, p, p.prefix(), f)
-	} else if err := p.leaveByDocker(f, &place); err != nil {
+	} else if err := p.leaveByDocker(f); err != nil {
 		return api.TraceSide{}, err
 	}
 	if f.Secondary && s.Remote.Kind != api.TraceContainer {
@@ -83,31 +83,31 @@ func (b *Backend) pathSide(ctx context.Context, p *parts, s api.TraceSideSpec, i
 	}
 	p.useNATAddress(f, b.id.ID)
 	if s.Connect {
-		return api.TraceSide{Node: f.Node, Port: new(connect(ctx, f, place))}, nil
+		return api.TraceSide{Node: f.Node, Port: new(connect(ctx, f))}, nil
 	}
-	return b.evaluateSide(ctx, p, f, place, s.Probe)
+	return b.evaluateSide(ctx, p, f, s.Probe)
 }
 
 // evaluateSide reads the kernel's state, sends the probes, and returns this node's hops.
-func (b *Backend) evaluateSide(ctx context.Context, p *parts, f *trace.Facts, place trace.Place, withProbes bool) (api.TraceSide, error) {
+func (b *Backend) evaluateSide(ctx context.Context, p *parts, f *trace.Facts, withProbes bool) (api.TraceSide, error) {
 	defer f.Close()
-	err := trace.Collect(ctx, f, place)
+	err := trace.Collect(ctx, f)
 	var echoes *api.TraceProbe
 	if err == nil && withProbes {
-		echoes, err = p.sendEchoes(ctx, f, place)
+		echoes, err = p.sendEchoes(ctx, f)
 	}
 	if err != nil {
 		return api.TraceSide{}, err
 	}
-	counters := trace.Counters(f, place) // Read the interface counters before the DNS query increments them.
-	queryDNS(ctx, f, place, withProbes)
+	counters := trace.Counters(f) // Read the interface counters before the DNS query increments them.
+	queryDNS(ctx, f, withProbes)
 	if f.Query != nil {
 		status, err := b.node.Status(ctx)
 		f.DNSServerFails = err == nil && check.DNSServerFails(status.Checks)
 	}
 	side := trace.Side(f)
-	side.Counters, side.Probe, side.Port = counters, echoes, p.inspectListeners(f, place)
-	missed := inspectCaptures(f, place)
+	side.Counters, side.Probe, side.Port = counters, echoes, p.inspectListeners(f)
+	missed := inspectCaptures(f)
 	if f.Answering {
 		side.Enter = append(side.Enter, missed...)
 	} else {
@@ -151,7 +151,7 @@ func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 		SameNode: s.Remote.Kind != api.TraceOutside && s.Remote.Node == b.id.Name, Wants: p.Routes.Wants(),
 	}
 	p.addAttachment(f)
-	p.View(func(state *ipam.State) { f.Wall = isolationOf(networks.PlanOf(state, b.id.ID), f) })
+	p.View(func(state *ipam.State) { f.Isolation = isolationOf(networks.PlanOf(state, b.id.ID), f) })
 	p.onDockerBridges(f)
 	p.View(func(st *ipam.State) {
 		if key, ok := st.SubnetOf(s.Remote.Address); ok && !f.SameNode && s.Remote.Kind != api.TraceOutside {
@@ -164,7 +164,7 @@ func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 	return f
 }
 
-// pathTo returns the tunnel or router that leads to the given peer. t.Wrong holds the first known problem on that path.
+// pathTo returns the tunnel or router that leads to the given peer. t.Problem holds the first known problem on that path.
 // Both results are zero for an unknown peer, and for a direct connection within the LAN.
 func (p *parts) pathTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
 	w := p.Routes.Wants()
@@ -175,8 +175,8 @@ func (p *parts) pathTo(ctx context.Context, node, self string) (t trace.Tunnel, 
 		aboutEnd := f.Subject == node || f.Subject == self
 		aboutDeadRelay := peer.RelayDown && f.Subject == peer.Relay
 		aboutPath := aboutEnd || aboutDeadRelay || f.Subject == w.Router.String()
-		if t.Wrong.Code == "" && aboutPath {
-			t.Wrong = f
+		if t.Problem.Code == "" && aboutPath {
+			t.Problem = f
 		}
 	}
 	i := slices.IndexFunc(w.Peers, func(q routes.Peer) bool { return q.Node == node && !q.Quarantined })
@@ -188,7 +188,7 @@ func (p *parts) pathTo(ctx context.Context, node, self string) (t trace.Tunnel, 
 		// true.
 		for _, f := range p.Ways.Findings(w.Peers[i:i+1], probed) {
 			if f.Code == cause.WireGuard {
-				return trace.Tunnel{Wrong: f}, router
+				return trace.Tunnel{Problem: f}, router
 			}
 		}
 		return trace.Tunnel{}, router
@@ -202,7 +202,7 @@ func (p *parts) pathTo(ctx context.Context, node, self string) (t trace.Tunnel, 
 
 // addLocalContainer describes the local container, and opens its network namespace.
 // The caller must call done to close the namespace.
-func (p *parts) addLocalContainer(f *trace.Facts, place *trace.Place) (done func()) {
+func (p *parts) addLocalContainer(f *trace.Facts) (done func()) {
 	done = func() {}
 	if f.Local.Kind != api.TraceContainer || f.Client != nil {
 		return done
@@ -214,7 +214,7 @@ func (p *parts) addLocalContainer(f *trace.Facts, place *trace.Place) (done func
 	}
 	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
 	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason, RejectCode: e.RejectCode, Name: e.Name}
-	place.Ifname, place.HostIfname, place.MAC = e.Ifname, e.HostIfname, e.MAC
+	f.Ifname, f.HostIfname, f.MAC = e.Ifname, e.HostIfname, e.MAC
 	f.Bound, f.ConnectedAddress, f.NoDNSRoute, f.Secondary = f.Answering, e.ConnectedAddress, e.NoDNSRoute, e.Secondary
 	if all := p.siblingsOf(e); len(all) > 1 {
 		for _, o := range all {
@@ -229,7 +229,7 @@ func (p *parts) addLocalContainer(f *trace.Facts, place *trace.Place) (done func
 		f.ContainerErr = err.Error()
 		return done
 	}
-	place.NS, place.PID = ns.FD(), e.PID
+	f.NS, f.PID = ns.FD(), e.PID
 	return func() { _ = ns.Close() } // The namespace was not modified, so a close error does not matter.
 }
 

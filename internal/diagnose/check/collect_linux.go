@@ -22,8 +22,8 @@ type Given struct {
 	// Facts holds what the kernel cannot tell: the node's configuration, its peers and its
 	// containers. Collect adds the rest.
 	Facts
-	Wants      routes.Wants // zero Network: the node belongs to no cluster yet
-	Containers []Inside     // to look into
+	Wants      routes.Wants         // zero Network: the node belongs to no cluster yet
+	Containers []ContainerInterface // to look into
 	// Needs are the ports that the agent would listen on; nil while it runs.
 	Needs []Port
 	// Callers returns the addresses from which the named peers send handshakes now. It is nil without an agent.

@@ -29,7 +29,7 @@ type ConnectedContainer struct {
 
 // connectedFindings reports what cuts a container off from other machines in a connected Docker network, where the
 // container keeps its Docker interface and gets a second one from Stellar. remote is an address in that network.
-func (f *Facts) connectedFindings(in Inside, remote netip.Addr) (found []api.CheckFinding) {
+func (f *Facts) connectedFindings(in ContainerInterface, remote netip.Addr) (found []api.CheckFinding) {
 	c := in.Connected
 	if !c.Address.IsValid() {
 		return nil
@@ -61,7 +61,7 @@ const restartVPN = "a VPN container reads its local subnets only at its start, s
 	"and then any container that shares its network: docker restart"
 
 // hasRouteToNetwork reports whether any routing table of the container has Stellar's route to its network.
-func (in Inside) hasRouteToNetwork() bool {
+func (in ContainerInterface) hasRouteToNetwork() bool {
 	return slices.ContainsFunc(in.IPv4.Tables, func(r nlx.TableRoute) bool {
 		toOwnNetwork := !r.Default() && r.Dst.Contains(in.Address)
 		return toOwnNetwork && in.IPv4.LinkName(r.Index) == in.Ifname && r.Via.IsValid()

@@ -17,7 +17,7 @@ import (
 const discardPort = 9
 
 // inspectConnected fills in the observed fields of in.Connected. It does nothing outside a connected network.
-func (in *Inside) inspectConnected(ns netns.NsHandle) error {
+func (in *ContainerInterface) inspectConnected(ns netns.NsHandle) error {
 	c := &in.Connected
 	if !c.Address.IsValid() {
 		return nil

@@ -17,7 +17,7 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// containers fills in Insides and ContainerFindings. After an error it waits and looks again, because a container may
+// containers fills in Interfaces and ContainerFindings. After an error it waits and looks again, because a container may
 // be starting, or the agent repairing something.
 func (c *collector) containers(ctx context.Context) error {
 	for attempt := 1; ; attempt++ {
@@ -39,14 +39,14 @@ func (c *collector) containers(ctx context.Context) error {
 
 // evaluateContainers reads the containers' namespaces, and evaluates their paths. It omits a container that has ended.
 func (c *collector) evaluateContainers() (err error) {
-	c.f.Insides = nil
+	c.f.Interfaces = nil
 	for _, in := range c.g.Containers {
 		readErr := in.enter(func(ns netns.NsHandle) error { return in.read(ns, c.f.IPv6.Links != nil) })
 		// An open socket keeps the namespace of a stopped container alive, so close it soon.
 		defer in.IPv4.Close()
 		defer in.IPv6.Close()
 		if readErr == nil {
-			c.f.Insides = append(c.f.Insides, in)
+			c.f.Interfaces = append(c.f.Interfaces, in)
 		} else if !hasEnded(readErr) && err == nil {
 			err = fmt.Errorf("%s: %w", in.Who, readErr)
 		}
@@ -57,7 +57,7 @@ func (c *collector) evaluateContainers() (err error) {
 
 // read takes the snapshots of the container's namespace. It omits the container's own firewall, whose listing would
 // take two programs for each container.
-func (in *Inside) read(ns netns.NsHandle, hostHasIPv6 bool) (err error) {
+func (in *ContainerInterface) read(ns netns.NsHandle, hostHasIPv6 bool) (err error) {
 	if in.IPv4, err = host.Open(int(ns), unix.AF_INET); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (in *Inside) read(ns netns.NsHandle, hostHasIPv6 bool) (err error) {
 }
 
 // enter calls use with the container's network namespace.
-func (in *Inside) enter(use func(netns.NsHandle) error) error {
+func (in *ContainerInterface) enter(use func(netns.NsHandle) error) error {
 	file, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", in.PID))
 	if err != nil {
 		return err

@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
-// Inside is one interface of a running container, as the agent has configured it.
-type Inside struct {
+// ContainerInterface is one interface of a running container, as the agent has configured it.
+type ContainerInterface struct {
 	Who, Network         string
 	Ifname, HostIfname   string
 	Address, IPv6Address netip.Addr
@@ -43,13 +43,13 @@ type Target struct {
 
 // containerFindings evaluates the hops between each container and the host. The snapshots must still be open.
 func (f *Facts) containerFindings() (found []api.CheckFinding) {
-	insides := map[string]Inside{}
-	for _, in := range f.Insides {
-		insides[in.HostIfname] = in
+	interfaces := map[string]ContainerInterface{}
+	for _, in := range f.Interfaces {
+		interfaces[in.HostIfname] = in
 	}
 	for _, e := range slices.Concat(f.Endpoints, f.Beside) {
 		if _, exists := f.Link(e.HostIfname); exists { // Otherwise, the container has just started.
-			found = append(found, f.findingsOf(e, insides[e.HostIfname])...)
+			found = append(found, f.findingsOf(e, interfaces[e.HostIfname])...)
 		}
 	}
 	return found
@@ -57,7 +57,7 @@ func (f *Facts) containerFindings() (found []api.CheckFinding) {
 
 // findingsOf returns the findings about one endpoint. It stops at an error, because more may be consequences.
 // Without an agent, in is zero.
-func (f *Facts) findingsOf(e netsetup.Endpoint, in Inside) (found []api.CheckFinding) {
+func (f *Facts) findingsOf(e netsetup.Endpoint, in ContainerInterface) (found []api.CheckFinding) {
 	own := f.pathFrom(e, in)
 	paths := append([]trace.Facts{own}, in.otherPaths(own)...)
 	if f.usesIPv6(e, in) {
@@ -82,7 +82,7 @@ func (f *Facts) findingsOf(e netsetup.Endpoint, in Inside) (found []api.CheckFin
 func isError(f api.CheckFinding) bool { return f.Severity == api.SeverityError }
 
 // pathFrom returns the path from an endpoint to an address of its network that lies behind its gateway.
-func (f *Facts) pathFrom(e netsetup.Endpoint, in Inside) trace.Facts {
+func (f *Facts) pathFrom(e netsetup.Endpoint, in ContainerInterface) trace.Facts {
 	path := f.senderAt(e.Addr, e.HostIfname).Facts
 	path.Local.Namespace, path.Local.Container = e.Owner.Namespace, e.Owner.ID
 	path.Remote = api.TraceEnd{Kind: api.TraceContainer, Address: neighbourOf(e.Addr)}
@@ -99,7 +99,7 @@ func (f *Facts) pathFrom(e netsetup.Endpoint, in Inside) trace.Facts {
 }
 
 // otherPaths returns variants of a container's own path: to its other networks, for its replies, and to the outside.
-func (in Inside) otherPaths(own trace.Facts) (paths []trace.Facts) {
+func (in ContainerInterface) otherPaths(own trace.Facts) (paths []trace.Facts) {
 	if in.IPv4 == nil {
 		return nil
 	}
@@ -130,7 +130,7 @@ func (in Inside) otherPaths(own trace.Facts) (paths []trace.Facts) {
 }
 
 // usesIPv6 reports whether an endpoint has an IPv6 address, according to the agent or to the host's kernel.
-func (f *Facts) usesIPv6(e netsetup.Endpoint, in Inside) bool {
+func (f *Facts) usesIPv6(e netsetup.Endpoint, in ContainerInterface) bool {
 	if _, exists := f.IPv6.Link(e.HostIfname); !exists {
 		return false
 	}

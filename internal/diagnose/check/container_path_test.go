@@ -28,7 +28,7 @@ func evaluate(f Facts) []api.CheckFinding {
 // containerFixture is the node of healthy, with the namespace of its container.
 type containerFixture struct {
 	f            *Facts
-	in           *Inside
+	in           *ContainerInterface
 	host, inside fakehost.Namespace
 }
 
@@ -39,8 +39,8 @@ func newContainerFixture() containerFixture {
 	inside.AddRoute("172.16.0.0/12 via 172.16.0.1 dev eth0")
 	inside.AddRoute("0.0.0.0/0 via 172.16.0.1 dev eth0")
 	f.MACs = map[netip.Addr]string{addr: macA}
-	f.Insides = []Inside{{Who: "default/a1", Ifname: "eth0", HostIfname: "vethx", Address: addr, Out: true, IPv4: inside.Snapshot}}
-	c := containerFixture{&f, &f.Insides[0], fakehost.Of(&f.Snapshot), inside}
+	f.Interfaces = []ContainerInterface{{Who: "default/a1", Ifname: "eth0", HostIfname: "vethx", Address: addr, Out: true, IPv4: inside.Snapshot}}
+	c := containerFixture{&f, &f.Interfaces[0], fakehost.Of(&f.Snapshot), inside}
 	c.host.SetMAC("stellar0", macB)
 	return c
 }

@@ -57,10 +57,10 @@ type Facts struct {
 	Uplinks  []string // that lead to other nodes, and out
 	Arrivals []string // of them, those by which packets come in
 	host.Snapshot
-	Endpoints []netsetup.Endpoint
-	Beside    []netsetup.Endpoint   // those of other networks, which are on no bridge although the node has one
-	MACs      map[netip.Addr]string // of the containers, as the agent knows them; without one it is not judged
-	Insides   []Inside              // of the containers that run, as far as an agent knows them
+	Endpoints  []netsetup.Endpoint
+	Beside     []netsetup.Endpoint   // those of other networks, which are on no bridge although the node has one
+	MACs       map[netip.Addr]string // of the containers, as the agent knows them; without one it is not judged
+	Interfaces []ContainerInterface  // of the containers that run, as far as an agent knows them
 	// ContainerFindings are about the hops between the containers and the host.
 	ContainerFindings []api.CheckFinding
 	Members           []directory.Endpoint // the endpoints as the agent knows them, also the rejected ones

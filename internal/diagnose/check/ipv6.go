@@ -67,7 +67,7 @@ var outsider6 = map[string]netip.Addr{
 func (f *Facts) ipv6Findings() []api.CheckFinding {
 	v := &f.IPv6
 	containers := slices.DeleteFunc(slices.Concat(f.Endpoints, f.Beside), func(e netsetup.Endpoint) bool {
-		return !f.usesIPv6(e, Inside{})
+		return !f.usesIPv6(e, ContainerInterface{})
 	})
 	var senders []sender
 	if len(containers) > 0 {

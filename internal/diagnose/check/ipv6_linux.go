@@ -70,7 +70,7 @@ func isRepairedByAgent(f api.CheckFinding) bool {
 func (c *collector) listeners6() error {
 	called := c.f.hasIPv6Uplink()
 	deadline := time.Now().Add(listenerTime)
-	for _, in := range c.f.Insides {
+	for _, in := range c.f.Interfaces {
 		ports := slices.DeleteFunc(slices.Clone(c.f.IPv6.Published), func(p Published) bool {
 			return p.Address != in.Address || !called && p.ServesIPv4()
 		})

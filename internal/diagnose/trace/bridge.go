@@ -30,7 +30,7 @@ func (f *Facts) bridgeState() verdict {
 		return broken(cause.BridgeDown, f.unlessAgentDown(cause.FixLinkDown(l.Name)), "the bridge %s is down", l.Name)
 	case f.IPv6: // No interface has the gateway's address.
 		return fine("up")
-	case !f.Switched && !f.Host.HasAddress(l.Name, f.Gateway):
+	case !f.Switched && f.Gateway.IsValid() && !f.Host.HasAddress(l.Name, f.Gateway):
 		return broken(cause.BridgeDown, cause.FixRestart(), "the bridge %s lacks the gateway's address %s", l.Name, f.Gateway)
 	}
 	return fine("up, %s", f.Gateway)

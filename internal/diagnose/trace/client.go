@@ -27,7 +27,7 @@ func (p *path) client() {
 		v = broken(cause.PeerUnreachable, "switch WireGuard on at the client; if `stellar client ls` still shows no handshake, open the UDP port in your provider's firewall",
 			"client %s has not connected to node %s", f.Local.Container, f.Node)
 	case !c.Connected:
-		v = doubt(cause.PeerUnreachable, "", "client %s is idle or switched off: its last handshake was at %s", f.Local.Container, c.Handshake.UTC().Format(time.RFC3339))
+		v = warning(cause.PeerUnreachable, "", "client %s is idle or switched off: its last handshake was at %s", f.Local.Container, c.Handshake.UTC().Format(time.RFC3339))
 	}
 	p.add(whatClient, f.Local.Container, v)
 }

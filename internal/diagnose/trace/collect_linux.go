@@ -11,14 +11,13 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// Collect takes the snapshots of the host and of the container at place, and sends ARP requests for the next hop.
-// The caller has filled in the fields of f before Place, and must call f.Close, also after an error.
-func Collect(ctx context.Context, f *Facts, place Place) (err error) {
+// Collect takes the snapshots of the host and of the container, and sends ARP requests for the next hop.
+// The caller must call f.Close, also after an error.
+func Collect(ctx context.Context, f *Facts) (err error) {
 	family := unix.AF_INET
 	if f.IPv6 {
 		family = unix.AF_INET6
 	}
-	f.Place = place
 	if f.Host, err = host.Open(-1, family); err != nil {
 		return err
 	}

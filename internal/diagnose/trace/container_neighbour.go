@@ -32,7 +32,7 @@ func (f *Facts) nextHopInContainer() verdict {
 	case n.MAC == "" && f.staticGateway() && addr == f.Gateway: // The host answers no request for that address.
 		return broken(cause.ContainerNeighbour, fix, "%s lacks the static neighbour entry for its gateway %s", f.Local, addr)
 	case n.Failed:
-		return doubt(cause.ContainerNeighbour, "", "%s did not answer the container's last %s request", addr, resolution(addr))
+		return warning(cause.ContainerNeighbour, "", "%s did not answer the container's last %s request", addr, resolution(addr))
 	case !n.Exists:
 		return fine("%s, no neighbour entry yet", addr)
 	default:

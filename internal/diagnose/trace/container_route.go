@@ -48,7 +48,7 @@ func (f *Facts) wrongInterface(r host.Route) verdict {
 		return unknown("no route to %s: %s lacks its address", dst, f.Ifname)
 	case f.Lease.IsValid() && f.Answering && !slices.ContainsFunc(f.Container.AddrsOf(f.Ifname), containsDst):
 		return fine("it answers the gateway %s, to which the host translates %s", f.Gateway, dst)
-	case (f.Wall.blocks() || f.Closed.blocks()) && !bySibling: // A later hop names the isolation.
+	case (f.Isolation.blocks() || f.Closed.blocks()) && !bySibling: // A later hop names the isolation.
 		return unknown("no route to %s by %s: it is outside the container's networks", dst, f.Ifname)
 	case r.Err != nil:
 		return broken(cause.ContainerRoute, f.repair(), "%s has no route to %s: %v", f.Local, dst, r.Err)
@@ -91,7 +91,7 @@ func (f *Facts) defaultRoute() verdict {
 		if f.Secondary {
 			fix = f.inContainer("ip route add default via %s dev %s", f.Gateway, f.Ifname)
 		}
-		return doubt(cause.DefaultRoute, fix,
+		return warning(cause.DefaultRoute, fix,
 			"%s has no default route: it reaches no address outside of its networks", f.Local).asWarning()
 	}
 	if len(defaults) > 1 && defaults[0].Metric == defaults[1].Metric {

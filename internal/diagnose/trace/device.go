@@ -30,7 +30,7 @@ func BoundListener(f *Facts, ifname string, devices []string, isNeighbour bool) 
 	bound := "the program listens only on the interface " + listDevices(devices)
 	v := broken(cause.PortClosed, fix, "%s, but this connection arrives on %s", bound, ifname)
 	if isNeighbour && slices.ContainsFunc(devices, func(device string) bool { return device != "lo" }) {
-		v = doubt(cause.PortClosed, fix, "%s, so it answers its neighbours at Docker's address, but not other machines, whose connections arrive on %s", bound, ifname)
+		v = warning(cause.PortClosed, fix, "%s, so it answers its neighbours at Docker's address, but not other machines, whose connections arrive on %s", bound, ifname)
 	}
 	return new(v.hop(f.Node, WhatConnection, fmt.Sprint(f.Port)))
 }
@@ -41,7 +41,7 @@ func MissedByCapture(f *Facts, ifname string, devices []string) []api.TraceHop {
 	if len(devices) == 0 || slices.Contains(devices, "") || slices.Contains(devices, ifname) {
 		return nil
 	}
-	v := doubt("", "let the program capture on the interface any, or on "+ifname+" too",
+	v := warning("", "let the program capture on the interface any, or on "+ifname+" too",
 		"a program in the container captures on %s, and misses these packets, which pass %s", listDevices(devices), ifname)
 	return []api.TraceHop{v.hop(f.Node, whatCapture, f.Local.String())}
 }

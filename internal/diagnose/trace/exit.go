@@ -43,7 +43,7 @@ func (p *path) toExit() {
 	case e.Probe.Code != "":
 		p.add(WhatExit, e.Node, brokenBy(e.Probe))
 	case e.Unsent != nil:
-		p.add(WhatExit, e.Node, doubt(cause.NotProbed, "", "no probe was sent: %v", e.Unsent))
+		p.add(WhatExit, e.Node, warning(cause.NotProbed, "", "no probe was sent: %v", e.Unsent))
 	default:
 		p.add(WhatExit, e.Node, fine("network %s uses node %s, which answers a probe", e.Network, e.Node))
 	}

@@ -43,7 +43,7 @@ func TestPathToExit(t *testing.T) {
 		{"silent", func(f *Facts) { f.Exit.Probe.Code = cause.ExitSilent }, cause.ExitSilent, "server"},
 		{"blocked", func(f *Facts) { f.Exit.Problem.Code = cause.Exit }, cause.Exit, ""},
 		{"IPv6", func(f *Facts) { f.IPv6 = true }, cause.Exit, ""},
-		{"without the tunnel", func(f *Facts) { f.Tunnel.Wrong.Code = cause.UDPFiltered }, cause.UDPFiltered, ""},
+		{"without the tunnel", func(f *Facts) { f.Tunnel.Problem.Code = cause.UDPFiltered }, cause.UDPFiltered, ""},
 	} {
 		p := &path{f: healthy("a")}
 		p.f.Exit, p.f.Tunnel = &Exit{Network: "mail", Node: "server"}, Tunnel{Device: "stellar-wg"}

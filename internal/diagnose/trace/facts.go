@@ -16,80 +16,76 @@ import (
 )
 
 // Facts describe one node's part of a path: what the cluster's state expects, and the snapshots of what the kernel has.
+// Local is the end of the path that is on this node.
 type Facts struct {
 	Node          string
 	Local, Remote api.TraceEnd
 	IPv6          bool // see UseIPv6
-	// Switched: both ends are containers of this node: the bridge alone is between them.
-	// Never where each container has a route of its own.
-	Switched bool
-	// FastPath: TCP and UDP between the two ends take it on this node.
-	FastPath bool
-	// SameNode: both ends are on this node.
-	SameNode bool
-	// Answering: Local answers to what Remote has sent.
-	Answering bool
-	// Port is the TCP port of the end that answers; 0: the trace is about all traffic.
-	Port uint16
-	// Bound: the packets have Local's address before they are routed, so source rules apply.
-	Bound bool
-	// NextHop is the address of Remote's node; zero: it has none, or is this one.
-	NextHop    netip.Addr
-	Router     netip.Addr   // an infrastructure router that leads to that node, and then NextHop; zero: none
-	Tunnel     Tunnel       // to that node; zero: it is on a link of this one
-	PeerSubnet netip.Prefix // that Remote's address is in; zero outside
-	HostIP     netip.Addr   // of this node, as peers know it
-	// PeerRoute is the state of the route to PeerSubnet. Collect derives it from Wants, and only if the route is wrong.
-	PeerRoute routes.Status
-	Wants     routes.Wants
-	// Only check sets Uplinks, and OtherRanges: the ranges of the named networks outside Network.
+	// Port is the server's TCP port, or 0 if the path is that of all traffic.
+	Port      uint16
+	Answering bool // Local is the server
+	SameNode  bool // Remote is on this node too
+	Switched  bool // both ends are containers, with only a bridge between them
+	FastPath  bool // TCP and UDP between the ends take this node's fast path
+
+	// The configuration of this node. Network, Subnet, Gateway, Routed and BridgeName are those of Local.
+	Network, Subnet netip.Prefix
+	Gateway         netip.Addr
+	Routed          bool // there is no bridge, and each container has its own route
+	BridgeName      string
+	Masquerade      bool
+	HostIP          netip.Addr // the address by which other nodes know this one
+	DNS             netip.Addr // zero if Stellar's DNS server is off
+	// InsideAddress is this node's address within the cluster. It is set if Remote reaches the node from the internet.
+	InsideAddress netip.Addr
+	// Only check sets AgentDown, Uplinks, and OtherRanges: the ranges of the named networks outside Network.
+	AgentDown   bool
 	Uplinks     []string
 	OtherRanges []netip.Prefix
 
-	// RemoteBridge is the bridge of Remote, if that is a container of this node and the host routes to it.
-	RemoteBridge string
+	// The local container or WireGuard client.
+	Endpoint                Endpoint
+	Client                  *Client // nil unless Local is a client
+	NS                      int     // the container's open network namespace, or -1
+	PID                     int     // of a process in NS, or 0
+	Ifname, HostIfname, MAC string
+	Secondary               bool // the container's default route is not Stellar's
+	Bound                   bool // the packets have their source address before routing, so source rules apply
+	NoDNSRoute              bool // the container uses only Docker's resolver, and has no route to DNS
+
 	// Lease is set if Local uses Docker's interface. Local has Docker's address then, and BridgeName is Docker's bridge.
 	Lease netip.Addr
-	// ConnectedAddress is set if Local is in a connected Docker network. It is the container's address in that network.
+	// ConnectedAddress is the container's address in a connected Docker network, if it is in one.
 	ConnectedAddress netip.Addr
-	// NoDNSRoute is true if Local uses only Docker's resolver, and therefore has no route to the node's DNS address.
-	NoDNSRoute bool
-	// InDocker: a bridge of Docker is this node's part of Local's network.
-	InDocker bool
-	Wall     Wall
-	// Ingress is what the network of Local says of Remote, a source outside the cluster.
-	Ingress Wall
-	// Closed is set if this node refuses the connection, whatever the networks' settings are.
-	Closed Wall
-	// Secondary is true if Local is a container whose way out is not Stellar's interface.
-	Secondary bool
+	InDocker         bool // a bridge of Docker is this node's part of Local's network
+	DockerMajor      int  // dockerd's major version if the packets leave by a bridge of Docker, or 0
 
-	Network, Subnet netip.Prefix
-	Gateway         netip.Addr // of this node's containers
-	DNS             netip.Addr // their DNS server; zero: switched off
-	// Query is why a query of Local to DNS has failed, nil if it was answered; see Queried.
-	Query   error
-	Queried bool
-	// DNSServerFails is true if the query has failed and the agent's status warns about the DNS server.
-	DNSServerFails bool
-	// DockerMajor is dockerd's major version if the packets leave by a bridge of Docker, or 0.
-	DockerMajor int
-	// InsideAddress is this node's address within the cluster. It is set if Remote reaches the node from the internet instead.
-	InsideAddress netip.Addr
-	// Routed: there is no bridge, each container has a route and a gateway of its own.
-	Routed     bool
-	Masquerade bool // as configured
-	BridgeName string
+	// These fields are set if Remote is a container of this node. RemoteBridge is set if the host routes to a bridge.
+	RemoteIfname, RemoteMAC, RemoteBridge string
 
+	// These fields are set if Remote is on another node.
+	PeerSubnet netip.Prefix // contains Remote's address
+	NextHop    netip.Addr   // that node's address, or Router
+	Router     netip.Addr   // the infrastructure router that leads to that node, if any
+	Tunnel     Tunnel       // zero if that node shares a link with this one
+	ArrivalMAC string       // the address to which that node sends, if it is known
+	// PeerRoute is the state of the route to PeerSubnet. Collect derives it from Wants, and only if the route is wrong.
+	PeerRoute routes.Status
+	Wants     routes.Wants
 	// Exit is nil unless the packets use a network's exit. Tunnel then leads to the exit node.
 	Exit *Exit
 
-	Client   *Client // nil: Local is no WireGuard client
-	Endpoint Endpoint
-	// AgentDown is true if this node's agent does not run. Only check evaluates paths then.
-	AgentDown bool
+	Isolation Policy // between the networks of the two ends
+	Ingress   Policy // of Local's network, for a source outside the cluster
+	Closed    Policy // set if this node refuses the connection, whatever the networks' settings are
 
-	Place
+	// Queried is true if Local has sent a DNS query, and Query is its error.
+	Queried bool
+	Query   error
+	// DNSServerFails is true if the query has failed and the agent's status warns about the DNS server.
+	DNSServerFails bool
+
+	// Collect sets the remaining fields.
 	Host *host.Snapshot
 	// Container is nil if Local is no container, or if its namespace could not be read. ContainerErr then says why.
 	Container    *host.Snapshot
@@ -99,33 +95,13 @@ type Facts struct {
 	Asked   bool
 }
 
-// Place locates the local end of a path on this node.
-type Place struct {
-	// NS is the container's network namespace, or -1. The caller keeps it open until it closes the facts.
-	NS                      int
-	PID                     int // of a process in NS, or 0
-	Ifname, HostIfname, MAC string
-	// RemoteIfname and RemoteMAC are set if the remote end is another container of this node.
-	RemoteIfname, RemoteMAC string
-	// ArrivalMAC is the address to which the other node sends, if that is known.
-	ArrivalMAC string
-}
-
-// Wall is what the cluster's networks say of the way; zero: both ends are in one, or no
-// network has to do with it.
-type Wall struct {
-	Rule string    // which decides
-	Fix  cause.Fix // opens the path; zero if the path is open
-}
-
-func (w Wall) blocks() bool { return w.Fix.Text != "" }
-
 // Tunnel leads to a node on another link.
 type Tunnel struct {
 	Device string
-	Relay  string        // the node that it passes; "": none
-	RTT    time.Duration // zero: not known
-	Wrong  cause.Finding // zero: it answers; without a device it is about the router or the lack of one
+	Relay  string        // the node that relays the packets, if any
+	RTT    time.Duration // zero if it is unknown
+	// Problem is zero if the node answers. Without a Device, it concerns the router, or the lack of any path.
+	Problem cause.Finding
 }
 
 // Endpoint is what the agent knows of the container.

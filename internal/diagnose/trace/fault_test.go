@@ -47,7 +47,7 @@ var faults = []struct {
 	{"container route elsewhere, to an isolated network", cause.NetworkApart, there(func(f *Facts) {
 		inside(f).AddLink("eth1", "veth", wrongMAC, "10.0.0.2/24")
 		inside(f).ReplaceRoute("0.0.0.0/0 via 10.0.0.1 dev eth1")
-		f.Wall = Wall{Rule: "networks front and back are isolated", Fix: cause.Fix{Text: "stellar network allow front back"}}
+		f.Isolation = Policy{Rule: "networks front and back are isolated", Fix: cause.Fix{Text: "stellar network allow front back"}}
 	})},
 	{"container filter", cause.ContainerFilter, there(func(f *Facts) { f.Container.Filters = dropping("inet", "output") })},
 	{"container filter on the way in", cause.ContainerFilter, far(func(f *Facts) { f.Container.Filters = dropping("ip", "input") })},

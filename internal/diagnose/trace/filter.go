@@ -83,7 +83,7 @@ func firewallAt(rules firewall.Ruleset, pkt firewall.Packet, hooks []firewall.Ho
 	v := fine("nothing drops")
 	isMainFilter := code == cause.ContainerFilter || code == cause.ForwardDrop || code == cause.HostFilter
 	if len(rules.Doubts) > 0 && isMainFilter { // The other hops would only repeat the warning.
-		v = doubt("", "", "%s", rules.Doubts[0])
+		v = warning("", "", "%s", rules.Doubts[0])
 	}
 	for _, hook := range hooks {
 		seen := pkt
@@ -100,7 +100,7 @@ func firewallAt(rules firewall.Ruleset, pkt firewall.Packet, hooks []firewall.Ho
 				return v
 			}
 			if v.state == api.TraceOK {
-				v = doubtFix(code, found.Fix, "may drop some packets: %s: %s", found.Where, found.Rule)
+				v = warningFix(code, found.Fix, "may drop some packets: %s: %s", found.Where, found.Rule)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func tc(s *host.Snapshot, dev, side string) verdict {
 			return brokenFix(cause.TCDrop, fix, "a tc filter drops all packets at %s", where)
 		case t.MayDrop: // The filter may protect the host, so the fix only shows it.
 			show := fmt.Sprintf("tc -s filter show dev %s %s pref %d", dev, side, t.Priority)
-			v = doubt(cause.TCDrop, show, "a tc filter may drop packets at %s", where)
+			v = warning(cause.TCDrop, show, "a tc filter may drop packets at %s", where)
 		}
 	}
 	return v
@@ -139,7 +139,7 @@ func (f *Facts) xfrm(pkt firewall.Packet, directions ...string) verdict {
 		}
 		selector := fmt.Sprintf("from %s to %s (dir %s)", policy.Src, policy.Dst, policy.Direction)
 		if policy.Partial {
-			v = doubt(cause.XfrmDrop, "ip xfrm policy list", "an IPsec policy blocks some packets %s", selector)
+			v = warning(cause.XfrmDrop, "ip xfrm policy list", "an IPsec policy blocks some packets %s", selector)
 			continue
 		}
 		if f.Network.Overlaps(src) && f.Network.Overlaps(dst) {

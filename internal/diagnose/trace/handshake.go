@@ -19,7 +19,7 @@ func (h Handshake) Side() api.TraceSide {
 	v := fine("a TCP connection to node %s passes in network %s", h.Peer, h.Network)
 	switch {
 	case h.Result.Outcome == probe.NotSent:
-		v = doubt(cause.NotProbed, "", "no TCP connection was tried: %v", h.Result.Err)
+		v = warning(cause.NotProbed, "", "no TCP connection was tried: %v", h.Result.Err)
 	case !h.Result.OK():
 		v = broken(cause.PacketsLost, cause.FixPacketsLost(h.Peer), "a TCP connection to node %s fails in network %s (%v)", h.Peer, h.Network, h.Result.Err)
 	}

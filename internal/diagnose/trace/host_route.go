@@ -41,7 +41,7 @@ func (f *Facts) leadsToPeer(r host.Route) bool {
 func (f *Facts) peerRouteState(r host.Route) verdict {
 	hasOwnHop := (f.Tunnel.Device != "" || f.Router.IsValid()) && !f.IPv6
 	switch uplink := f.Uplink(); {
-	case f.Tunnel.Wrong.Code != "" && !hasOwnHop: // No path leads to the node.
+	case f.Tunnel.Problem.Code != "" && !hasOwnHop: // No path leads to the node.
 		return f.Tunnel.verdict()
 	case f.leadsToPeer(r):
 		return fine("%s", r)
@@ -72,7 +72,7 @@ func (f *Facts) routeState(r routes.Status) verdict {
 	}
 	switch {
 	case r.State == routes.Missing && r.Kind == routes.Unreachable:
-		return doubt(cause.RouteMissing, f.unlessAgentDown(cause.FixRoutes),
+		return warning(cause.RouteMissing, f.unlessAgentDown(cause.FixRoutes),
 			"the unreachable route for unassigned subnets is missing: %s", r.Reason).asWarning()
 	case r.State == routes.Missing:
 		return broken(cause.RouteMissing, f.unlessAgentDown(cause.FixRoutes),

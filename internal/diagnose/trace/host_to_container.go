@@ -64,7 +64,7 @@ func (p *path) hostNeighbour() {
 	case f.IPv6 && !n.Permanent: // The source filter drops neighbour discovery.
 		v = broken(cause.Neighbour, fix, "the host lacks the static neighbour entry for %s of %s", addr, f.Local)
 	case n.Failed:
-		v = doubt(cause.Neighbour, "", "%s did not answer the host's last ARP request", addr)
+		v = warning(cause.Neighbour, "", "%s did not answer the host's last ARP request", addr)
 	case !n.Exists:
 		v = fine("no neighbour entry yet")
 	}

@@ -49,3 +49,29 @@ func AnyListener(node string, sockets []netip.AddrPort) *api.TraceHop {
 	}
 	return new(v.hop(node, WhatConnection, fmt.Sprint(slices.Min(ports))))
 }
+
+// Policy is a rule of Stellar that admits or refuses a connection. It is zero if no rule applies.
+type Policy struct {
+	Rule string    // describes the rule
+	Fix  cause.Fix // opens the path; zero if the path is open
+}
+
+func (rule Policy) blocks() bool { return rule.Fix.Text != "" }
+
+// policy adds the hop for a policy, if one applies.
+func (p *path) policy(what, code string, rule Policy) {
+	v := fine("%s", rule.Rule)
+	if rule.blocks() {
+		v = brokenFix(code, rule.Fix, "%s", rule.Rule)
+	}
+	if rule.Rule != "" {
+		p.add(what, p.f.Remote.Address.String(), v)
+	}
+}
+
+// Admission returns the hop in which a node applies --allow-from to a source, or nothing for the zero Policy.
+func Admission(node string, source api.TraceEnd, rule Policy) []api.TraceHop {
+	p := &path{f: &Facts{Node: node, Remote: source}}
+	p.policy(whatIngress, cause.AllowFrom, rule)
+	return p.hops
+}

@@ -11,7 +11,7 @@ import (
 // TestWithIsolationFix replaces the grant for all ports that a node of an earlier release suggests.
 func TestWithIsolationFix(t *testing.T) {
 	t.Parallel()
-	wide := withHop(api.Trace{}, broken(cause.NetworkApart, "stellar network allow a b", "isolated").hop("old", whatWall, "b"))
+	wide := withHop(api.Trace{}, broken(cause.NetworkApart, "stellar network allow a b", "isolated").hop("old", whatNetworks, "b"))
 	const narrow = "stellar network allow a b --port tcp/80"
 	if c := WithIsolationFix(wide, "a note", narrow).Cause; c.Mend != narrow || c.Message != "isolated; a note" {
 		t.Errorf("the cause is %+v", c)

@@ -86,7 +86,7 @@ func traceWith(hops ...api.TraceHop) api.Trace {
 var (
 	openHop     = fine("up").hop("server", whatUplink, "eth0")
 	droppedHop  = broken(cause.PacketsLost, "look for a firewall", "dropped").hop("server", WhatConnection, "5000")
-	isolatedHop = broken(cause.NetworkApart, "stellar network allow a b", "isolated").hop("server", whatWall, "")
+	isolatedHop = broken(cause.NetworkApart, "stellar network allow a b", "isolated").hop("server", whatNetworks, "")
 )
 
 func TestOtherLANBlamesNoFirewall(t *testing.T) {

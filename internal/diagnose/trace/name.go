@@ -37,7 +37,7 @@ func WithUnresolvedName(t api.Trace, n Name) api.Trace {
 		return t
 	}
 	reason, fix := n.explain("its networks have no such name")
-	return withFirstHop(t, doubtFix(cause.NameAnswer, fix, "%s does not resolve %s: %s; %s", n.Asker, n.Typed, reason, fix.Text).hop(n.Source.Node, whatName, n.Typed))
+	return withFirstHop(t, warningFix(cause.NameAnswer, fix, "%s does not resolve %s: %s; %s", n.Asker, n.Typed, reason, fix.Text).hop(n.Source.Node, whatName, n.Typed))
 }
 
 // WithResolvedName begins the trace to a resolver's answer with a hop for that answer. It has no side effects.
@@ -108,11 +108,11 @@ func fixOf(c api.TraceCause) cause.Fix {
 // That is the cause if the trace has no path or ends at the isolation of networks, and a warning otherwise. WithUnroutedApp
 // has no side effects.
 func WithUnroutedApp(t api.Trace, network, problem, fix string) api.Trace {
-	v := doubt(cause.Discovery, fix, "%s", problem)
+	v := warning(cause.Discovery, fix, "%s", problem)
 	if len(t.Hops) == 0 || IsIsolated(t) { // A grant would open the path, but give Traefik no route.
 		t.Hops, v.state = nil, api.TraceBroken
 	}
-	return withHop(t, v.hop(t.To.Node, whatWall, network))
+	return withHop(t, v.hop(t.To.Node, whatNetworks, network))
 }
 
 // withFirstHop inserts a hop at the start of a trace, and concludes the trace anew.

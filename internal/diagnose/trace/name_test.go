@@ -15,7 +15,7 @@ func TestWithResolvedName(t *testing.T) {
 	toNamesake := working
 	toNamesake.To.Kind = api.TraceContainer
 	silent := withHop(api.Trace{To: working.To}, broken(cause.PacketsLost, "", "dropped").hop("home", WhatConnection, "80"))
-	isolated := withHop(api.Trace{}, broken(cause.NetworkApart, "stellar network allow a b", "no grant").hop("server", whatWall, "b"))
+	isolated := withHop(api.Trace{}, broken(cause.NetworkApart, "stellar network allow a b", "no grant").hop("server", whatNetworks, "b"))
 	for name, tt := range map[string]struct {
 		followed  api.Trace
 		name      Name

@@ -48,7 +48,7 @@ func (p *path) nextHop(routeIsRight bool) {
 		v = unknown("no %s request for %s: %s is down", resolution(addr), addr, uplink.Name)
 	case len(n.Answers) > 1 && v.code == cause.AddressDuplicate: // Join decides, because a machine may have two interfaces.
 		v.state = api.TraceWarn
-	case addr == f.Router && v.state == api.TraceOK && f.Tunnel.Wrong.Code != "":
+	case addr == f.Router && v.state == api.TraceOK && f.Tunnel.Problem.Code != "":
 		v = f.Tunnel.verdict()
 	}
 	p.add(whatNextHop, subject, v)
@@ -57,8 +57,8 @@ func (p *path) nextHop(routeIsRight bool) {
 // verdict says whether the other end of the tunnel answers.
 func (t Tunnel) verdict() verdict {
 	switch {
-	case t.Wrong.Code != "":
-		return brokenBy(t.Wrong)
+	case t.Problem.Code != "":
+		return brokenBy(t.Problem)
 	case t.Relay != "":
 		return fine("WireGuard through the relay %s; the peer answers", t.Relay)
 	}
@@ -98,7 +98,7 @@ func (n NextHop) verdict() verdict {
 		return broken(cause.AddressDuplicate, findDuplicate,
 			"duplicate IP address: %s, which is another machine, answers for %s", seen[foreign], n).traceOnly()
 	case entryIsWrong:
-		return doubt(cause.AddressDuplicate, findDuplicate,
+		return warning(cause.AddressDuplicate, findDuplicate,
 			"the neighbour entry for %s has %s, but %s answers ARP for it", n, mac, answers)
 	case mac == "" && len(n.Answers) > 0:
 		return fine("%s at %s", n.Addr, n.Answers[0])

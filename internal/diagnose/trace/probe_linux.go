@@ -10,7 +10,7 @@ import (
 
 // Counters reads what has passed the interfaces of this node's part, from the local
 // end to the wire. An interface that is not there is left out.
-func Counters(f *Facts, p Place) []api.TraceCounter {
+func Counters(f *Facts) []api.TraceCounter {
 	var out []api.TraceCounter
 	read := func(ns int, dev, name string, towards bool) {
 		if dev == "" {
@@ -31,12 +31,12 @@ func Counters(f *Facts, p Place) []api.TraceCounter {
 		}
 		out = append(out, n)
 	}
-	if p.NS >= 0 {
-		read(p.NS, p.Ifname, p.Ifname+" in "+f.Local.String(), false)
+	if f.NS >= 0 {
+		read(f.NS, f.Ifname, f.Ifname+" in "+f.Local.String(), false)
 	}
-	read(-1, p.HostIfname, p.HostIfname+" on "+f.Node, true)
+	read(-1, f.HostIfname, f.HostIfname+" on "+f.Node, true)
 	if !f.SameNode {
-		if p.HostIfname != "" && !f.Routed {
+		if f.HostIfname != "" && !f.Routed {
 			read(-1, f.BridgeName, f.BridgeName+" on "+f.Node, true)
 		}
 		read(-1, f.Uplink().Name, f.Uplink().Name+" on "+f.Node, false)

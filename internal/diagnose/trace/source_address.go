@@ -43,10 +43,10 @@ func (f *Facts) sourceWithinCluster(rewrite firewall.Rewrite) verdict {
 	case f.InDocker, rewrite.Where == "": // Stellar's rule comes before Docker's.
 		return fine("unchanged")
 	case rewrite.Certain:
-		return doubtFix(cause.Masquerade, rewrite.Fix,
+		return warningFix(cause.Masquerade, rewrite.Fix,
 			"packets between containers are masqueraded: %s: %s", rewrite.Where, rewrite.Rule)
 	}
-	return doubtFix(cause.Masquerade, rewrite.Fix,
+	return warningFix(cause.Masquerade, rewrite.Fix,
 		"some packets between containers may be masqueraded: %s: %s", rewrite.Where, rewrite.Rule)
 }
 
@@ -64,7 +64,7 @@ func (f *Facts) sourceOutsideCluster(rewrite firewall.Rewrite) verdict {
 		}
 		return f.dockerRulesMissing("NAT", "the bridge "+f.BridgeName, offline)
 	case rewrite.Where != "":
-		return doubt(cause.Masquerade, "", "may be masqueraded: %s: %s", rewrite.Where, rewrite.Rule)
+		return warning(cause.Masquerade, "", "may be masqueraded: %s: %s", rewrite.Where, rewrite.Rule)
 	case !f.Masquerade:
 		return fine("unchanged: masquerade is off in the configuration")
 	}

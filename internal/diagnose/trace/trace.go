@@ -31,7 +31,7 @@ const (
 	whatForwarding = "forwarding"
 	whatHostRoute  = "route"
 	whatForward    = "forward filter"
-	whatWall       = "networks"
+	whatNetworks   = "networks"
 	whatIngress    = "allowed sources"
 	whatHostFilter = "host filter"
 	whatSource     = "source address"
@@ -81,13 +81,14 @@ func (v verdict) traceOnly() verdict {
 	return v
 }
 
-// broken makes the verdict of a hop at which packets end.
-func broken(code, mend, format string, args ...any) verdict {
-	return brokenFix(code, cause.Fix{Text: mend}, format, args...)
+// broken returns the verdict of a hop at which all packets end.
+func broken(code, fix, format string, args ...any) verdict {
+	return brokenFix(code, cause.Fix{Text: fix}, format, args...)
 }
 
-func doubt(code, mend, format string, args ...any) verdict {
-	return doubtFix(code, cause.Fix{Text: mend}, format, args...)
+// warning returns the verdict of a hop at which some packets may end.
+func warning(code, fix, format string, args ...any) verdict {
+	return warningFix(code, cause.Fix{Text: fix}, format, args...)
 }
 
 // brokenFix is like broken, for a fix that may have a caveat.
@@ -97,8 +98,8 @@ func brokenFix(code string, fix cause.Fix, format string, args ...any) verdict {
 	}
 }
 
-// doubtFix is like doubt, for a fix that may have a caveat.
-func doubtFix(code string, fix cause.Fix, format string, args ...any) verdict {
+// warningFix is like warning, for a fix that may have a caveat.
+func warningFix(code string, fix cause.Fix, format string, args ...any) verdict {
 	return verdict{state: api.TraceWarn, code: code, detail: fmt.Sprintf(format, args...), fix: fix}
 }
 
@@ -155,5 +156,5 @@ func (v verdict) hop(node, what, subject string) api.TraceHop {
 	return api.TraceHop{Node: node, What: what, Subject: subject, State: v.state, Detail: v.detail, Code: v.code, Mend: v.fix.Text, Caveat: api.Caveat(v.fix.Caveat)}
 }
 
-// key tells one fault from another: the same one is met on the way there and back.
+// key is equal for the hops of the request and the reply that meet the same fault.
 func key(h api.TraceHop) string { return strings.Join([]string{h.Code, h.Node, h.Detail}, "|") }

@@ -67,7 +67,7 @@ func healthy(node string) *Facts {
 // attach creates the local container, and connects it to the bridge.
 func attach(f *Facts) {
 	name, own := f.Local.Container, f.Local.Address.String()
-	f.Place = Place{PID: 4711, Ifname: "eth0", HostIfname: "veth" + name, MAC: "02:73:00:00:00:" + name}
+	f.PID, f.Ifname, f.HostIfname, f.MAC = 4711, "eth0", "veth"+name, "02:73:00:00:00:"+name
 	h, c := onHost(f), fakehost.New()
 	h.AddLink(f.HostIfname, "veth", "02:74:00:00:00:"+name)
 	h.SetMaster(f.HostIfname, "stellar0")
@@ -206,7 +206,7 @@ func ownHost(change func(a, b *Facts)) api.Trace {
 	}
 	h.Local, h.Remote, h.Container, h.Endpoint, h.Answering = machine("a", "192.0.2.1"), c.Local, nil, Endpoint{}, true
 	c.Remote = h.Local
-	h.Host, h.Place = c.Host, Place{RemoteIfname: c.HostIfname}
+	h.Host, h.HostIfname, h.RemoteIfname = c.Host, "", c.HostIfname
 	change(c, h)
 	return Join(c.Local, h.Local, Side(c), Side(h), nil)
 }
