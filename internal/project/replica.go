@@ -13,26 +13,6 @@ type Identity struct {
 	Node             ipam.NodeID
 	Project, Service string // from compose; both are empty for other containers
 	ServiceLabel     string // the value of the label stellar.io/service
-	// MayHaveLabel is true if Service may also be the value of the label stellar.io/service; see ReplicatedIdentity.
-	MayHaveLabel bool
-}
-
-// ReplicatedIdentity returns what the replicated state tells about a container. That state has one field for the compose
-// service and for the label stellar.io/service, so it does not say whether a project's container has the label.
-func ReplicatedIdentity(node ipam.NodeID, project, service string) Identity {
-	if project == "" {
-		return Identity{Node: node, ServiceLabel: service}
-	}
-	return Identity{Node: node, Project: project, Service: service, MayHaveLabel: true}
-}
-
-// hasLabelOf reports whether other certainly has the label stellar.io/service, and id has or may have the same value.
-func (id Identity) hasLabelOf(other Identity) bool {
-	label := id.ServiceLabel
-	if id.MayHaveLabel {
-		label = id.Service
-	}
-	return other.ServiceLabel != "" && strings.EqualFold(label, other.ServiceLabel)
 }
 
 // Splits lists the compose projects that the user has split across machines. For each project it holds the sorted nodes
@@ -80,9 +60,9 @@ func (s Splits) SharesNames(a, b Identity) bool {
 // AreReplicas reports whether two containers of one network are replicas.
 //
 // Containers are replicas if they have the same label stellar.io/service, or if they belong to one service of one
-// project. A label counts only if at least one of the two containers certainly has it.
+// project.
 func (s Splits) AreReplicas(a, b Identity) bool {
-	if a.hasLabelOf(b) || b.hasLabelOf(a) {
+	if a.ServiceLabel != "" && strings.EqualFold(a.ServiceLabel, b.ServiceLabel) {
 		return true
 	}
 	sameService := a.Service != "" && strings.EqualFold(a.Service, b.Service)

@@ -44,19 +44,20 @@ func TestAreReplicas(t *testing.T) {
 func TestSharesNames(t *testing.T) {
 	t.Parallel()
 	splits := Splits{"shop": {"a", "b"}}
-	stored := ReplicatedIdentity
+	composed := func(node ipam.NodeID, project, service string) Identity {
+		return Identity{Node: node, Project: project, Service: service}
+	}
 	for _, c := range []struct {
 		name string
 		a, b Identity
 		want bool
 	}{
-		{"two services of a split project", stored("a", "shop", "web"), stored("b", "shop", "db"), true},
-		{"two projects of one name", stored("a", "panel", "web"), stored("b", "panel", "web"), false},
-		{"two projects on one machine", stored("a", "blue", "web"), stored("a", "green", "web"), false},
-		{"a label that is known for one container", Identity{Node: "a", Project: "blue", ServiceLabel: "web"}, stored("b", "green", "web"), true},
-		{"a label that one container is known to lack", Identity{Node: "a", Project: "blue", Service: "web"}, stored("b", "", "web"), false},
-		{"a service without a project comes from the label", stored("a", "", "web"), stored("b", "", "web"), true},
-		{"containers without a service", stored("a", "", ""), stored("b", "", ""), false},
+		{"two services of a split project", composed("a", "shop", "web"), composed("b", "shop", "db"), true},
+		{"two projects of one name", composed("a", "panel", "web"), composed("b", "panel", "web"), false},
+		{"two projects on one machine", composed("a", "blue", "web"), composed("a", "green", "web"), false},
+		{"one label", Identity{Node: "a", Project: "blue", ServiceLabel: "web"}, Identity{Node: "b", ServiceLabel: "Web"}, true},
+		{"a label and a compose service", composed("a", "blue", "web"), Identity{Node: "b", ServiceLabel: "web"}, false},
+		{"containers without a service", Identity{Node: "a"}, Identity{Node: "b"}, false},
 	} {
 		if forward, backward := splits.SharesNames(c.a, c.b), splits.SharesNames(c.b, c.a); forward != c.want || backward != c.want {
 			t.Errorf("%s: got %t, and %t in reverse order; want %t", c.name, forward, backward, c.want)

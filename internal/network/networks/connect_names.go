@@ -1,12 +1,12 @@
 package networks
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
@@ -24,13 +24,13 @@ func namesakeNotices(s *ipam.State, self ipam.NodeID, r connectRequest, plan con
 			}
 			shared := map[string]bool{}
 			for lease := range s.Leases(subnet.SubnetKey) {
-				identity, names := describeLease(s, lease)
+				h, _ := zone.HolderOf(s, lease) // A released lease has no names.
 				for _, c := range r.containers {
-					if splits.SharesNames(identityOf(self, c), identity) {
+					if splits.SharesNames(identityOf(self, c), identityOfHost(h)) {
 						continue
 					}
 					for _, name := range c.Names[candidate.Network] {
-						shared[name] = shared[name] || slices.Contains(names, name)
+						shared[name] = shared[name] || h.IsCalled(name)
 					}
 				}
 			}
@@ -49,12 +49,11 @@ func identityOf(node ipam.NodeID, c dockernet.Container) project.Identity {
 	return project.Identity{Node: node, Project: c.Project, Service: c.Service, ServiceLabel: c.ServiceLabel}
 }
 
-// describeLease returns the identity of a lease's container, and its DNS names in lower case. A released lease has none.
-func describeLease(s *ipam.State, lease ipam.Lease) (project.Identity, []string) {
-	if lease.State != ipam.Bound && lease.State != ipam.Attached {
-		return project.Identity{}, nil
+// identityOfHost is identityOf for a container of the replicated state.
+func identityOfHost(h zone.Host) project.Identity {
+	id := project.Identity{Node: h.Node, Project: h.Project}
+	if len(h.Services) > 0 && (h.ServiceByLabel || h.Project == "") {
+		id.ServiceLabel = h.Services[0]
 	}
-	names, service := s.LeaseNames(lease), s.Service(lease).Name
-	all := strings.Join([]string{cmp.Or(names.Primary, lease.Hostname), names.Secondary, names.Aliases, service}, ",")
-	return project.ReplicatedIdentity(lease.Node, names.Project, service), ipam.SplitNames(strings.ToLower(all))
+	return id
 }

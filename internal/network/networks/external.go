@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/internal/project"
 	"stellar.io/stellar/ipam"
@@ -18,7 +19,7 @@ func LeasesNamed(s *ipam.State, network, name string) (leases []ipam.Lease) {
 			continue
 		}
 		for lease := range s.Leases(subnet.SubnetKey) {
-			if _, names := describeLease(s, lease); slices.Contains(names, name) {
+			if h, _ := zone.HolderOf(s, lease); h.IsCalled(name) {
 				leases = append(leases, lease)
 			}
 		}

@@ -62,7 +62,7 @@ func (b *Backend) namesakeWarnings(state *ipam.State, s external.Service) (warni
 			other = "an external service"
 		}
 		node, _ := state.Node(lease.Node)
-		warnings = append(warnings, fmt.Sprintf("%s on %s has the name %s in network %s too, so the name may lead to either", other, node.Name, s.Name, s.Network))
+		warnings = append(warnings, fmt.Sprintf("%s on %s has the name %s in network %s too, so a client gets the nearer one, or no address", other, node.Name, s.Name, s.Network))
 	}
 	return slices.Compact(warnings)
 }

@@ -84,10 +84,9 @@ type Feeder struct {
 // changes tracks the parts of the zone that must be sent to the server again. It stores only keys, and the values are read
 // when the update is built. The order of changes therefore does not matter, and repeated changes are coalesced.
 type changes struct {
-	all     bool                // the whole zone
-	rest    bool                // machines, networks, IPv6 and placed services
-	local   bool                // Update.Local
-	plain   map[netip.Addr]bool // Update.Plain
+	all     bool // the whole zone
+	rest    bool // machines, networks, IPv6 and placed services
+	local   bool // Update.Local
 	subnets map[ipam.SubnetKey]struct{}
 	addrs   map[netip.Addr]struct{}
 	records map[string]struct{} // the keys of changed static records; see ipam.State.Names
@@ -117,7 +116,7 @@ func (c *changes) record(key string) {
 }
 
 func (c *changes) none() bool {
-	return !c.all && !c.rest && !c.local && len(c.subnets)+len(c.addrs)+len(c.plain)+len(c.records) == 0
+	return !c.all && !c.rest && !c.local && len(c.subnets)+len(c.addrs)+len(c.records) == 0
 }
 
 // NewFeeder returns a Feeder. Call Run to start it.

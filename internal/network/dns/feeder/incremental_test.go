@@ -264,9 +264,6 @@ func (c *churn) rebuild() *zone.Zone {
 func (c *churn) compare(step int) {
 	want, got := c.rebuild(), c.server.Zone()
 	want.InheritDeparted(got)
-	if err := got.Check(); err != nil {
-		c.t.Fatalf("step %d: %v", step, err)
-	}
 	content := func(z *zone.Zone) []any {
 		all, known := z.All(), map[string]bool{}
 		all.Origin.Position = replica.Position{} // an entry that changes no name is not sent

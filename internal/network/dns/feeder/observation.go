@@ -18,7 +18,6 @@ type observation struct {
 	attached   map[netip.Addr]*offer
 	unattached map[netip.Addr]*offer
 	local      *zone.Local          // nil while unknown; the pointer changes only if the content does
-	pending    map[netip.Addr]bool  // maps each unattached lease to the result of isPlain
 	targets    map[target]probeSpec // the readiness ports
 	ready      map[target]bool      // the probes' results
 }
@@ -34,7 +33,6 @@ func (o *observation) add(e *offer) {
 		o.attached[e.Addr] = e
 	} else {
 		o.unattached[e.Addr] = e
-		o.pending[e.Addr] = isPlain(e.host, e.Lease)
 	}
 }
 

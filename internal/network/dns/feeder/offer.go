@@ -192,7 +192,7 @@ func (a *Announcer) refresh(force bool) *observation {
 	o := &observation{
 		subnets: subnets, attached: make(map[netip.Addr]*offer, len(endpoints)),
 		offers: make([]*offer, 0, len(endpoints)), targets: map[target]probeSpec{}, ready: ready, unattached: map[netip.Addr]*offer{},
-		pending: map[netip.Addr]bool{}, local: local,
+		local: local,
 	}
 	several := siblings(endpoints, a.saved)
 	a.cfg.View(func(s *ipam.State) {
@@ -206,6 +206,7 @@ func (a *Announcer) refresh(force bool) *observation {
 				next.applyProbe(ready)
 				next.host = a.withView(next.host, *e, all, search)
 				next.host = a.withFallback(next.host, *e, all, fallbacks)
+				next.host.Plain = !e.Attached && isPlain(next.host, *e)
 			}
 			o.add(next)
 		}

@@ -78,19 +78,29 @@ func (o *overlay) setOwn(last, next *observation) (changed []netip.Addr) {
 	if last == nil {
 		last, o.own.Hosts = &observation{}, map[netip.Addr]zone.Host{}
 	}
-	for addr := range last.attached {
-		if next.attached[addr] == nil {
-			delete(o.own.Hosts, addr)
-			changed = append(changed, addr)
-		}
-	}
-	for addr, e := range next.attached {
-		if was := last.attached[addr]; was != e && (was == nil || !e.host.Equal(was.host)) {
+	changed = slices.Concat(changedOffers(last.attached, next.attached), changedOffers(last.unattached, next.unattached))
+	for _, addr := range changed {
+		delete(o.own.Hosts, addr)
+		if e := next.attached[addr]; e != nil {
 			o.own.Hosts[addr] = e.host
-			changed = append(changed, addr)
 		}
 	}
 	o.own.Subnets = next.subnets
+	return changed
+}
+
+// changedOffers returns the addresses whose hosts differ.
+func changedOffers(last, next map[netip.Addr]*offer) (changed []netip.Addr) {
+	for addr := range last {
+		if next[addr] == nil {
+			changed = append(changed, addr)
+		}
+	}
+	for addr, e := range next {
+		if was := last[addr]; was != e && (was == nil || !e.host.Equal(was.host)) {
+			changed = append(changed, addr)
+		}
+	}
 	return changed
 }
 

@@ -1,10 +1,10 @@
 package feeder
 
 import (
-	"maps"
 	"net/netip"
-	"slices"
 
+	"stellar.io/stellar/internal/directory"
+	"stellar.io/stellar/internal/enginestate/dockerstate"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -45,20 +45,16 @@ func (f *Feeder) allUnattached(s *ipam.State, hosts []zone.Host) (list []zone.Ho
 	return list
 }
 
-// unattachedSince returns the addresses whose stopped containers differ from those in last, which may be nil.
-func (o *observation) unattachedSince(last *observation) (changed []netip.Addr) {
-	if last == nil {
-		return slices.Collect(maps.Keys(o.unattached))
+// isPlain reports whether the DNS server can answer a new container's queries before the container is in the zone. That
+// is possible if the answers depend only on the container's network.
+func isPlain(h zone.Host, e directory.Lease) bool {
+	if !e.Known || e.Unusable || e.Multihomed {
+		return false
 	}
-	for addr := range last.unattached {
-		if o.unattached[addr] == nil {
-			changed = append(changed, addr)
-		}
-	}
-	for addr, e := range o.unattached {
-		if was := last.unattached[addr]; was == nil || !was.host.Equal(e.host) {
-			changed = append(changed, addr)
-		}
-	}
-	return changed
+	// A Docker container's queries must always wait. The answers depend on its Host.FallbackNames, which are unknown
+	// until the container is attached.
+	isDocker := dockerstate.PlainNamespace(e.Owner.Namespace) == dockerstate.Namespace
+	hasDNSSettings := len(h.Networks)+len(h.Links)+len(h.Resolvers)+len(h.FallbackNames) > 0
+	prefersOwnNames := h.Project != "" || h.Namespace() != ipam.DefaultNamespace
+	return !isDocker && !prefersOwnNames && !hasDNSSettings
 }

@@ -66,7 +66,6 @@ func (f *Feeder) followOwn(b base, c *changes) {
 		return
 	}
 	c.local = f.observed == nil || latest.local != f.observed.local
-	c.plain = latest.pendingSince(f.observed)
 	if was := f.overlay.own.Subnets; !slices.Equal(was, latest.subnets) {
 		for _, p := range slices.Concat(was, latest.subnets) {
 			k, _ := b.state.SubnetOf(p.Addr())
@@ -74,7 +73,6 @@ func (f *Feeder) followOwn(b base, c *changes) {
 		}
 	}
 	c.lease(f.overlay.setOwn(f.observed, latest)...)
-	c.lease(latest.unattachedSince(f.observed)...)
 	f.observed = latest
 }
 
@@ -92,10 +90,6 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	}
 	if f.observed != nil && (c.all || c.local) {
 		u.Local = f.observed.local
-	}
-	u.Plain = c.plain
-	if f.observed != nil && c.all {
-		u.Plain = f.observed.pending
 	}
 	f.overlay.dropReplicated(b)
 	fetched := slices.AppendSeq([]netip.Addr{}, maps.Keys(f.overlay.overrides))

@@ -102,9 +102,7 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 			e.State = z.omittedState(full, n, h, m)
 		}
 		if isOwnName {
-			isMeant := func(a netip.Addr) bool { return m.Includes(z.hosts.get(a).Node, z.hosts.get(a).containerID()) }
-			isOther := func(other netip.Addr) bool { return other != a && isMeant(other) }
-			e.Source, e.Shared = "host", isMeant(a) && slices.ContainsFunc(n.hosts, isOther)
+			e.Source, e.Shared = "host", len(n.hosts) > 1 && len(answers[c]) > 1 && e.State == answered
 		}
 		if c.namespace != ipam.DefaultNamespace {
 			e.Namespace = c.namespace

@@ -81,6 +81,8 @@ type Host struct {
 	FallbackNames []string `json:"fallbackNames,omitempty"`
 	// HostAddr is the address at which it reaches its host, if its way out is not Stellar's interface.
 	HostAddr netip.Addr `json:"hostAddr,omitzero"`
+	// Plain is true for a container of Update.Unattached whose first query need not wait until it is a host.
+	Plain bool `json:"plain,omitempty"`
 }
 
 // Machine is a node of the cluster.

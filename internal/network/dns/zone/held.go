@@ -1,6 +1,7 @@
 package zone
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -154,4 +155,12 @@ func (z *Zone) forgetDeparted() {
 	for short := range z.departed {
 		z.departed.remove(short, func(held heldName) bool { return now.After(held.expires) && !z.stillHolds(held) })
 	}
+}
+
+// InheritDeparted gives z the removed containers that another zone remembers, so that a test can compare the answers of
+// both. No other goroutine may use z yet.
+func (z *Zone) InheritDeparted(other *Zone) {
+	other.mu.RLock()
+	defer other.mu.RUnlock()
+	z.departed = maps.Clone(other.departed)
 }

@@ -41,7 +41,7 @@ func (h Host) containerID() string { return h.Owner[strings.IndexByte(h.Owner, '
 // Shareable returns a copy of h for other nodes, without the fields that only the container's own node uses.
 func (h Host) Shareable() Host {
 	h.Search, h.Networks, h.Links, h.Resolvers, h.FallbackNames = nil, nil, nil, nil, nil
-	h.HostAddr = netip.Addr{}
+	h.HostAddr, h.Plain = netip.Addr{}, false
 	return h
 }
 
@@ -79,5 +79,5 @@ func (h Host) Equal(o Host) bool {
 	}
 	sameSearch := slices.Equal(h.Search, o.Search) && slices.Equal(h.Networks, o.Networks) && maps.Equal(h.Links, o.Links)
 	sameResolvers := slices.Equal(h.Resolvers, o.Resolvers) && slices.Equal(h.FallbackNames, o.FallbackNames)
-	return sameSearch && sameResolvers && h.HostAddr == o.HostAddr
+	return sameSearch && sameResolvers && h.HostAddr == o.HostAddr && h.Plain == o.Plain
 }

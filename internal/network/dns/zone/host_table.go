@@ -46,6 +46,7 @@ type localHost struct {
 	links                           map[string]string
 	resolvers                       []netip.Addr
 	hostAddr                        netip.Addr
+	plain                           bool
 }
 
 // set stores h, whose address is IPv4.
@@ -61,8 +62,8 @@ func (t hostTable) set(h Host) {
 			p.names[i] = id[:len(name)]
 		}
 	}
-	if len(h.Search)+len(h.Networks)+len(h.FallbackNames)+len(h.Links)+len(h.Resolvers) > 0 || h.HostAddr.IsValid() {
-		p.local = &localHost{h.Search, h.Networks, h.FallbackNames, h.Links, h.Resolvers, h.HostAddr}
+	if len(h.Search)+len(h.Networks)+len(h.FallbackNames)+len(h.Links)+len(h.Resolvers) > 0 || h.HostAddr.IsValid() || h.Plain {
+		p.local = &localHost{h.Search, h.Networks, h.FallbackNames, h.Links, h.Resolvers, h.HostAddr, h.Plain}
 	}
 	t[h.Addr.As4()] = p
 }
@@ -89,7 +90,7 @@ func (t hostTable) get(a netip.Addr) (h Host) {
 	h.Secondary, h.Services, h.Aliases = sublist(p.names, 1, services), sublist(p.names, services, aliases), sublist(p.names, aliases, len(p.names))
 	if l := p.local; l != nil {
 		h.Search, h.Networks, h.FallbackNames, h.Links, h.Resolvers = l.search, l.networks, l.fallbackNames, l.links, l.resolvers
-		h.HostAddr = l.hostAddr
+		h.HostAddr, h.Plain = l.hostAddr, l.plain
 	}
 	return h
 }

@@ -15,7 +15,7 @@ func TestEveryHostField(t *testing.T) {
 		Port: 80, Unready: true, AAAA: true, Secondary: []string{"first"}, Aliases: []string{"a", "b", "c"}, Project: "shop",
 		CNINetwork: "stellar", Search: []string{"office.test."}, Networks: []string{"prod", "default"}, Links: map[string]string{"sql": "db"},
 		Resolvers: []netip.Addr{addr("192.0.2.53")}, FallbackNames: []string{"redis"}, Marks: Marks{Connected: true, ServiceByLabel: true},
-		Kind: KindAttachment, Hostname: "first", OwnAliases: "first", HTTPProbe: true, Ports: "web:80", HostAddr: addr("172.17.0.1"),
+		Kind: KindAttachment, Hostname: "first", OwnAliases: "first", Plain: true, HTTPProbe: true, Ports: "web:80", HostAddr: addr("172.17.0.1"),
 	}
 	hosts := []Host{full}
 	for i := range reflect.TypeFor[Host]().NumField() {

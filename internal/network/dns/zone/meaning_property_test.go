@@ -2,6 +2,7 @@ package zone
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -108,6 +109,11 @@ func (m *nameModel) ask(from *modelContainer, name string) (addrs []netip.Addr) 
 }
 
 func (m *nameModel) check(t *rapid.T) {
+	z, rebuilt := m.zones[nodeA], NewZone()
+	rebuilt.Apply(z.All())
+	if got, want := indexOf(z), indexOf(rebuilt); !maps.Equal(got, want) {
+		t.Fatalf("the name index is %v, want %v", got, want)
+	}
 	for _, from := range m.containers {
 		for _, name := range modelNames {
 			want, _ := m.want(from, name)

@@ -56,7 +56,7 @@ func TestNoNameLeadsIntoAnotherNamespace(t *testing.T) {
 	wantAddrs(t, z, "172.16.0.1", "mail.edge."+Domain, "172.20.0.11") // The host is in no namespace.
 	wantAddrs(t, z, "172.16.0.1", "db.edge."+Domain, "")
 
-	z.Apply(Update{Plain: map[netip.Addr]bool{addr("172.20.0.99"): true}})
+	z.Apply(Update{Unattached: []Host{hostIn("default/starting", "172.20.0.99", "", "")}})
 	wantAddrs(t, z, "172.20.0.99", "cache.edge."+Domain, mixedEngines)
 }
 

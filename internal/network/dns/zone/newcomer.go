@@ -52,18 +52,6 @@ func (n *newcomers) forgetAll() {
 	clear(n.deadline)
 }
 
-// setPlain applies Update.Plain to the set of "plain" clients. Normally, a starting container gets no DNS answers until
-// the agent has added it to the zone. A plain client is exempt, and gets answers immediately. The caller has locked z.
-func (z *Zone) setPlain(changed map[netip.Addr]bool) {
-	for a, plain := range changed {
-		z.newcomers.forget(a)
-		delete(z.plain, a)
-		if plain {
-			z.plain[a] = true
-		}
-	}
-}
-
 // AwaitsHost reports whether the client's queries have to wait until the client is added to the zone. The first call
 // for an unknown client starts ClientTimeout.
 func (z *Zone) AwaitsHost(client netip.Addr) bool {
@@ -71,9 +59,9 @@ func (z *Zone) AwaitsHost(client netip.Addr) bool {
 }
 
 // KnowsClient reports whether the zone knows enough about a client to answer its queries. That is true for containers
-// in the zone, for laptops, and for starting containers that the agent has marked in Update.Plain.
+// in the zone, for laptops, and for starting containers that the agent has marked as Plain.
 func (z *Zone) KnowsClient(client netip.Addr) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
-	return z.hosts.has(client) || z.plain[client] || z.isLaptop(client)
+	return z.hosts.has(client) || z.unattached.hosts.get(client).Plain || z.isLaptop(client)
 }

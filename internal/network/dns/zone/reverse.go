@@ -37,7 +37,7 @@ func (z *Zone) mayGetHost(a netip.Addr) bool {
 		}
 	}
 	// This node's containers get their addresses before they start, and their hosts a moment afterwards.
-	return z.plain[a] || z.unattached.hosts.has(a)
+	return z.unattached.hosts.has(a)
 }
 
 // canLease reports whether a node can give an address of its subnet to a container. The gateway needs no case, because

@@ -56,8 +56,6 @@ func (z *Zone) senderAt(a netip.Addr) client {
 		return client{}
 	case h.Name != "":
 		return clientOf(&h)
-	case z.plain[a]:
-		return client{node: z.self(), namespace: ipam.DefaultNamespace}
 	}
 	return client{node: z.self()}
 }

@@ -43,7 +43,6 @@ type Zone struct {
 	nextSweep     time.Time           // of departed
 	dockerBridges map[nodeNetwork]int // see countOnDockerBridge
 
-	plain     map[netip.Addr]bool // see Update.Plain; only true entries
 	newcomers newcomers
 }
 
@@ -52,7 +51,7 @@ func NewZone() *Zone {
 	hosts := hostTable{}
 	return &Zone{
 		hosts: hosts, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
-		names: newNameIndex(hosts), plain: map[netip.Addr]bool{},
+		names:      newNameIndex(hosts),
 		unattached: unattachedLeases{hosts: hostTable{}, names: heldNames{}}, departed: heldNames{},
 		dockerBridges: map[nodeNetwork]int{},
 		liveness:      liveness{demand: make(chan struct{}, 1)},
@@ -83,9 +82,6 @@ type Update struct {
 	// starting agent does not know its containers yet.
 	Splits project.Splits `json:"splits,omitzero"`
 	Local  *Local         `json:"local,omitempty"`
-	// Plain has the node's leases without an interface that are new, changed or ended. True: the
-	// container's first query need not wait for its host. It is not saved.
-	Plain map[netip.Addr]bool `json:"plain,omitempty"`
 	// Unattached has the containers that hold a lease but do not run. An item lasts until its address is in Hosts or
 	// Gone of a later update.
 	Unattached []Host `json:"unattached,omitempty"`
@@ -127,7 +123,6 @@ func (z *Zone) Apply(u Update) {
 	if u.IPv6 != nil {
 		z.ipv6 = *u.IPv6
 	}
-	z.setPlain(u.Plain)
 	z.origin.merge(u.Origin)
 	if u.Local != nil {
 		z.setLocal(*u.Local)
@@ -176,8 +171,7 @@ func (z *Zone) Replace(other *Zone) {
 		z.setLocal(other.containers.Local)
 	}
 	z.newcomers.forgetAll()
-	z.plain, z.ipv6 = other.plain, other.ipv6
-	z.current, z.origin = other.current, other.origin
+	z.ipv6, z.current, z.origin = other.ipv6, other.current, other.origin
 	if other.local.settings.Listen.IsValid() {
 		z.local.settings = other.local.settings
 	}

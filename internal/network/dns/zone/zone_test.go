@@ -209,6 +209,15 @@ func TestChangesMakeTheSameZone(t *testing.T) {
 	}
 }
 
+// indexOf returns the zone's name index with each entry formatted as text, for comparison.
+func indexOf(z *Zone) map[string]string {
+	index := map[string]string{}
+	for _, full := range z.names.sorted() {
+		index[full] = fmt.Sprint(z.names.get(full))
+	}
+	return index
+}
+
 // TestHashCollision: two names with one hash stay apart, on two hosts and on one.
 func TestHashCollision(t *testing.T) {
 	t.Parallel()
