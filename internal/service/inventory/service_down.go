@@ -187,8 +187,6 @@ func whyNotRunning(r api.ServiceInstance) string {
 		return "has exited with code 0"
 	case api.ServiceAbsent:
 		return "has no container"
-	case api.ServiceCreated:
-		return "has never started"
 	default:
 		return "is stopped"
 	}

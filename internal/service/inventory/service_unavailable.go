@@ -29,6 +29,8 @@ func WhyUnavailable(s api.ServiceInstance) cause.Finding {
 	switch {
 	case s.Copy == api.CopyStray:
 		code, fix = cause.ServiceStray, "stellar service ls "+shellescape.Quote(s.Project)
+	case s.State == api.ServiceCreated:
+		state = "has never started"
 	case s.State == api.ServiceRunning && s.PlainEngine:
 		code, state, fix = cause.Endpoint, "runs only in its engine's own networks", composeUpFix(s)
 	case s.State == api.ServiceRunning:
