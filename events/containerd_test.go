@@ -181,13 +181,12 @@ func TestContainerdLook(t *testing.T) {
 			{ID: "several", Image: several.Name},
 			{ID: "host", HostNet: true},
 			{ID: "path", NetNSPath: ns},
-			{ID: "named", Flags: []string{"--hostname", "chosen"}},
 			{ID: "bare", RootFS: rootfs},
 			{ID: "cni", Labels: map[string]string{nerdctlstate.Networks: `["bridge"]`}},
 		} {
 			must(t, ctrd.Create(r))
 		}
-		must(t, ctrd.Run(testx.Run{ID: "runs", Flags: []string{"--runc-binary", "runc"}}))
+		must(t, ctrd.Run(testx.Run{ID: "runs", Flags: []string{"--runc-binary", "runc", "--hostname", "chosen"}}))
 
 		c, r := watch(t, patient(ctrd.Address))
 		r.waitSynced(t, 1)
@@ -270,7 +269,7 @@ func pinNetNS(t *testing.T) string {
 // complete again, tasks have lived on.
 func checkStoreHostname(t *testing.T, c *Client, look func(id string) Container) {
 	t.Helper()
-	plain, named := look("plain"), look("named")
+	plain, named := look("plain"), look("runs")
 	for _, name := range []string{"first", "second", ""} {
 		must(t, c.StoreHostname(t.Context(), plain.Key, plain.Created, name))
 		if got := look("plain"); got.StoredHostname != name || got.Hostname != "" {

@@ -99,7 +99,7 @@ func (r recordRequest) overrideValue(s *ipam.State) string {
 // chooseOwner returns the owner to which the record is to be pinned. The zero owner leaves the pin as it is: that is so
 // while the pinned owner runs, and if the target does not have exactly one running owner.
 func (r recordRequest) chooseOwner(s *ipam.State) (owner ipam.NameOwner, err error) {
-	target := zone.Targets(s, r.value)[r.value]
+	target := zone.TargetsOf(s).Find(r.value)
 	if target == nil {
 		if r.selector != "" {
 			err = api.Errorf(api.CodeInvalid, "--pin needs the name of a container or a service as the target, not %s", input.Quote(r.value))

@@ -37,9 +37,9 @@ type recordEvaluator struct {
 // EvaluateRecords inspects all records of the state. If server is not empty, each fix says to type its command on that node.
 func EvaluateRecords(s *ipam.State, server string) RecordReport {
 	e := recordEvaluator{state: s, owners: zone.OwnersOf(s), server: server}
-	targets := zone.RecordTargets(s)
-	for name := range s.Names() {
-		switch target := targets[name]; {
+	targets := zone.TargetsOf(s)
+	for name, value := range s.Names() {
+		switch target := targets.Find(value); {
 		case s.Overrides(name) && !zone.IsPublic(s, name):
 			e.suspendedOverride(name)
 		case target == nil:

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
@@ -92,20 +91,19 @@ func (src PinSources) voidedPins(s *ipam.State) (commands []ipam.Command) {
 
 // pinUpdates returns a command for each record whose pin the leader must set or move.
 func (src PinSources) pinUpdates(s *ipam.State) (commands []ipam.Command) {
-	targets := zone.RecordTargets(s)
-	if len(targets) == 0 {
-		return nil
-	}
-	owners := zone.OwnersOf(s)
-	for _, name := range slices.Sorted(maps.Keys(targets)) {
-		pin := s.RecordPin(name)
-		update := ipam.PinRecord{Name: name, Target: s.Setting(ipam.SettingName + name), From: pin.Owner}
-		if pin.Owner == (ipam.NameOwner{}) {
-			update.To = soleOwner(owners, name, targets[name])
-		} else {
-			update.To = src.follow(owners, pin.Owner, targets[name])
+	targets, owners := zone.TargetsOf(s), zone.OwnersOf(s)
+	for name, value := range s.Names() {
+		target, pin := targets.Find(value), s.RecordPin(name)
+		if target == nil || pin.Void {
+			continue
 		}
-		if update.To != update.From && !pin.Void {
+		update := ipam.PinRecord{Name: name, Target: value, From: pin.Owner}
+		if pin.Owner == (ipam.NameOwner{}) {
+			update.To = soleOwner(owners, name, target)
+		} else {
+			update.To = src.follow(owners, pin.Owner, target)
+		}
+		if update.To != update.From {
 			commands = append(commands, update)
 		}
 	}

@@ -304,7 +304,7 @@ func TestRecordPinFollowsReplica(t *testing.T) {
 		src := c.leader()
 		src.IsDead = func(node ipam.NodeID) bool { return node == testNode }
 		c.sync(src)
-		c.must(ipam.RemoveNode{Node: testNode})
+		c.must(ipam.RemoveNode{Node: testNode, Force: true})
 		c.want("after the removal of the dead machine", movedOwner, "")
 	}
 }

@@ -79,33 +79,19 @@ func (o Owners) Follow(pin ipam.NameOwner, serving *Host, alive []Host) ipam.Nam
 	return next
 }
 
-// nodeNames implements Nodes with the names of the replicated state.
-type nodeNames map[ipam.NodeID]string
-
-func (n nodeNames) NodeName(id ipam.NodeID) string { return n[id] }
-
-func (n nodeNames) NodeID(name string) ipam.NodeID {
-	for id, other := range n {
-		if other == name {
-			return id
-		}
-	}
-	return ""
-}
-
 // OwnersOf returns the Owners of a state. The result keeps no reference to s.
 func OwnersOf(s *ipam.State) Owners {
-	names := nodeNames{}
+	names := machineNames{}
 	for n := range s.Nodes() {
 		if !n.Removed {
-			names[n.ID] = n.Name
+			names[n.ID] = Machine{Name: n.Name}
 		}
 	}
 	return Owners{Nodes: names, Splits: project.SplitsOf(s.Placements())}
 }
 
-// machineNames implements Nodes with a zone's machines, whose names are in lower case. The ID serves as the name of a node
-// that is not among them, so that its containers still have owners.
+// machineNames implements Nodes with a table of machines. The ID serves as the name of a node that is not among them, so
+// that its containers still have owners.
 type machineNames map[ipam.NodeID]Machine
 
 func (n machineNames) NodeName(id ipam.NodeID) string { return cmp.Or(n[id].Name, string(id)) }

@@ -2,6 +2,7 @@ package zone
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"stellar.io/stellar/ipam"
@@ -35,69 +36,55 @@ type Target struct {
 	Running, Stopped []Host
 	// RecordKeys are the names of the records that the target may stand for as well.
 	RecordKeys []string
-	network    string
 }
 
-// Targets returns the Target of each value of a record that can have an owner. The result keeps no reference to s.
-func Targets(s *ipam.State, values ...string) map[string]*Target {
-	hasNetwork := func(name string) bool { _, exists := s.Network(name); return exists }
-	byValue, byName := map[string]*Target{}, map[string][]*Target{}
-	for _, value := range values {
-		target, isName := parseTargetValue(value)
-		name, ok := parseTarget(target, hasNetwork)
-		if !isName || !ok || byValue[value] != nil {
-			continue
-		}
-		t := &Target{Name: name.short, network: name.network}
-		for _, key := range []string{name.short, name.short + "." + name.network} {
-			if s.Setting(ipam.SettingName+key) != "" {
-				t.RecordKeys = append(t.RecordKeys, key)
-			}
-		}
-		byValue[value], byName[t.Name] = t, append(byName[t.Name], t)
-	}
-	if len(byValue) == 0 {
+// Targets finds the targets of records in a state.
+type Targets struct {
+	state            *ipam.State
+	running, stopped map[string][]*Host // by each short name; nil until a value needs them
+}
+
+// TargetsOf returns the Targets of a state. The result refers to s, and is not safe for concurrent use.
+func TargetsOf(s *ipam.State) *Targets { return &Targets{state: s} }
+
+// Find returns the Target of a record's value, or nil if the value cannot have an owner.
+func (x *Targets) Find(value string) *Target {
+	target, isName := parseTargetValue(value)
+	name, ok := parseTarget(target, func(network string) bool {
+		_, exists := x.state.Network(network)
+		return exists
+	})
+	if !isName || !ok {
 		return nil
 	}
-	for sub := range s.Subnets() {
-		if node, _ := s.Node(sub.Node); node.Removed {
-			continue
-		}
-		for l := range s.Leases(sub.SubnetKey) {
-			h, _ := NewHost(l, s.Service(l), s.LeaseNames(l))
-			for _, name := range addNames(h.ownNames(), h.sharedNames()) {
-				for _, t := range byName[name] {
-					t.add(h, l.State)
-				}
-			}
-		}
+	if x.running == nil {
+		in := InventoryOf(x.state, "", nil)
+		x.running, x.stopped = hostsByName(in.hosts), hostsByName(in.unattached)
 	}
-	return byValue
+	t := &Target{Name: name.short, Running: name.hostsIn(x.running), Stopped: name.hostsIn(x.stopped)}
+	isUnset := func(key string) bool { return x.state.Setting(ipam.SettingName+key) == "" }
+	t.RecordKeys = slices.DeleteFunc([]string{name.short, name.short + "." + name.network}, isUnset)
+	return t
 }
 
-func (t *Target) add(h Host, state ipam.LeaseState) {
-	switch {
-	case t.network != "" && t.network != h.Network, state == ipam.Cooling:
-	case state == ipam.Attached:
-		t.Running = append(t.Running, h)
-	default:
-		t.Stopped = append(t.Stopped, h)
-	}
-}
-
-// RecordTargets returns the Target of each record of the state that can have an owner, by the record's name.
-func RecordTargets(s *ipam.State) map[string]*Target {
-	var values []string
-	for _, value := range s.Names() {
-		values = append(values, value)
-	}
-	byValue, byRecord := Targets(s, values...), map[string]*Target{}
-	for name, value := range s.Names() {
-		if t := byValue[value]; t != nil {
-			byRecord[name] = t
+func hostsByName(hosts []Host) map[string][]*Host {
+	index := map[string][]*Host{}
+	for i := range hosts {
+		for _, name := range addNames(hosts[i].ownNames(), hosts[i].sharedNames()) {
+			index[name] = append(index[name], &hosts[i])
 		}
 	}
-	return byRecord
+	return index
+}
+
+// hostsIn returns the hosts of an index that have the name.
+func (t targetName) hostsIn(index map[string][]*Host) (hosts []Host) {
+	for _, h := range index[t.short] {
+		if t.network == "" || t.network == h.Network {
+			hosts = append(hosts, *h)
+		}
+	}
+	return hosts
 }
 
 // HostsOf returns those of the hosts that belong to an owner.
