@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/network/reach"
+	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/ipam"
 )
 
@@ -203,4 +204,21 @@ func (p *parts) endpointAt(address netip.Addr) (agent.Endpoint, bool) {
 		return agent.Endpoint{}, false
 	}
 	return all[0], true
+}
+
+// unavailableServices returns the compose services for which there is no network path to trace. Such a service either
+// has no network endpoint or serves no clients.
+func unavailableServices(ends ...traceEnd) (services []api.ServiceInstance) {
+	for _, end := range ends {
+		// A RejectCode means that the agent refused to attach the container to the network. Skip such a container: the
+		// trace reports the refusal, which explains the failure better than the service's state does.
+		if end.service == nil || end.endpoint.RejectCode != "" {
+			continue
+		}
+		hasEndpoint := end.nodeID != ""
+		if !hasEndpoint || inventory.IsUnavailable(*end.service) {
+			services = append(services, *end.service)
+		}
+	}
+	return services
 }

@@ -160,3 +160,24 @@ func (p *parts) networksAtHost(container entry) (names []string) {
 	}
 	return names
 }
+
+// withTargetService extends the trace of a forwarded port with the state of the target service.
+func withTargetService(t api.Trace, f api.PortForward, all []api.ServiceInstance) api.Trace {
+	samePort := func(o api.PortForward) bool { return o.Node == f.Node && o.Listen() == f.Listen() }
+	targets := filter(all, func(s api.ServiceInstance) bool {
+		if f.Container != "" {
+			return api.ParseEndpointRef(f.Container).Container == s.Container
+		}
+		return slices.ContainsFunc(s.ForwardedPorts, samePort)
+	})
+	if len(targets) == 0 {
+		return t
+	}
+	target := slices.MinFunc(targets, inventory.CompareUsability)
+	// Do not blame the service if the port has an unrelated problem, such as a firewall rule or an unreachable agent.
+	serviceExplainsPort := f.Problem == nil || f.Problem.Code == cause.PortForward || f.Problem.Code == cause.PortSilent
+	if inventory.IsUnavailable(target) && serviceExplainsPort {
+		return trace.PortToUnavailable(t, f, target)
+	}
+	return trace.WithServices(t, nil, &target)
+}

@@ -25,7 +25,7 @@ type Inspector struct {
 	External  *external.Keeper
 	Directory *directory.Directory
 	Node      string // the node's name
-	// Firewall returns the host's packet filters. It is called concurrently, and only if the probes leave a doubt.
+	// Firewall returns the host's packet filters. It is called concurrently, and only if a probe has not passed.
 	Firewall func() firewall.Ruleset
 }
 
@@ -82,7 +82,7 @@ func (in Inspector) inspectRange(ctx context.Context, f facts, device func() lan
 		bound, err := boundSockets(f.ports)
 		f.bound, f.knowsSockets, f.drop = bound, err == nil, in.firewallDrop(f, "input")
 	}
-	return f.judge()
+	return f.evaluate()
 }
 
 // boundSockets returns the host's sockets at the first port of a range.

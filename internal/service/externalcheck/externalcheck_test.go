@@ -28,18 +28,18 @@ func addresses(texts ...string) (list []netip.AddrPort) {
 	return list
 }
 
-type judgeCase struct {
+type faultCase struct {
 	name, ports     string
 	in              facts
 	code, text, fix string
 }
 
-func (tt judgeCase) run(t *testing.T, device, destination netip.Addr) {
+func (tt faultCase) run(t *testing.T, device, destination netip.Addr) {
 	t.Helper()
 	f := tt.in
 	f.service = external.Service{Name: "x", Network: "proxy", Device: device, Ports: mustPorts(t, tt.ports)}
 	f.node, f.ports, f.lease, f.destination = "home", f.service.Ports[0], netip.MustParseAddr("10.79.0.5"), destination
-	got := f.judge()
+	got := f.evaluate()
 	if got.Code != tt.code || !strings.Contains(got.Message, tt.text) || !strings.Contains(got.Mend, tt.fix) {
 		t.Errorf("%s: got %+v, want the code %q, %q in the message and %q in the fix", tt.name, got, tt.code, tt.text, tt.fix)
 	}
@@ -50,7 +50,7 @@ var ufwDrop = &firewall.Finding{Certain: true, Where: "chain INPUT", Rule: "poli
 func TestProgramOfTheHost(t *testing.T) {
 	t.Parallel()
 	wildcard, loopback := addresses("::"), addresses("::1", "127.0.0.1")
-	for _, tt := range []judgeCase{
+	for _, tt := range []faultCase{
 		{"no socket", "80", facts{refused: true, knowsSockets: true}, cause.PortClosed, "no program of node home listens on port 80/tcp", "start the program"},
 		{"loopback", "80", facts{refused: true, knowsSockets: true, bound: loopback}, cause.PortClosed, "only on 127.0.0.1:80", "0.0.0.0:80"},
 		{"loopback behind a firewall", "80", facts{silent: true, knowsSockets: true, bound: loopback, drop: ufwDrop}, cause.PortClosed, "only on 127.0.0.1:80", ""},
@@ -72,7 +72,7 @@ func TestDevice(t *testing.T) {
 	off := lan.Neighbour{Link: "eth0", OnLink: true}
 	on := lan.Neighbour{Link: "eth0", OnLink: true, Source: netip.MustParseAddr("192.168.1.12"), MACs: []string{"02:00:00:00:00:50"}}
 	device := netip.MustParseAddr("192.168.1.50")
-	for _, tt := range []judgeCase{
+	for _, tt := range []faultCase{
 		{"refusal", "80", facts{refused: true, device: on}, cause.PortClosed, "refuses", ""},
 		{"off", "80", facts{silent: true, device: off}, cause.DeviceSilent, "does not answer ARP on eth0", "switch the device on"},
 		{"off, by UDP", "80/udp", facts{device: off}, cause.DeviceSilent, "does not answer ARP", ""},
