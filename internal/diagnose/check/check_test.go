@@ -172,7 +172,9 @@ func TestJudge(t *testing.T) {
 		{"all but other ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,80 -j ACCEPT\nCOMMIT\n"), []string{cause.PortFiltered}},
 		{"masquerade", func(f *Facts) { f.Filters = firewall.Ruleset{} }, []string{cause.Masquerade}},
 		{"masquerade is not wanted", func(f *Facts) { f.Filters, f.Masquerade = firewall.Ruleset{}, false }, nil},
-		{"filters are not known", func(f *Facts) { f.Filters, f.FiltersRead = firewall.Ruleset{}, false }, nil},
+		{"filters are not known", func(f *Facts) {
+			f.Filters, f.FiltersRead = firewall.Ruleset{Doubts: []string{"nft is not installed"}}, false
+		}, nil},
 		{"guard gone", func(f *Facts) { f.Guard.Missing = []string{"table bridge stellar"} }, []string{cause.Guard}},
 		{"ingress table gone", func(f *Facts) { f.IngressMissing = []string{"table ip stellar-ingress"} }, []string{cause.Guard}},
 		{"a missing middleware", func(f *Facts) {

@@ -74,10 +74,7 @@ func TestJudgeRouted(t *testing.T) {
 		}, "", ""},
 		{"blackhole", func(f *Facts) { f.Tables[of1].Type = unix.RTN_BLACKHOLE }, cause.HostRoute, "overridden"},
 		{"gateway gone, and the routes with it", func(f *Facts) { f.Addrs, f.Tables = f.Addrs[:1], f.Tables[:of1] }, cause.GatewayMissing, "169.254.1.1"},
-		{"host end down", func(f *Facts) {
-			*link(f, "vethx") = nlx.Link{LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "vethx", MTU: 1500}, Kind: "veth"}
-			f.Tables = slices.Delete(f.Tables, of1, of1+1) // the kernel takes it away with the link
-		}, cause.HostLinkDown, ""},
+		{"host end down", func(f *Facts) { fakehost.Of(&f.Snapshot).SetDown("vethx") }, cause.HostLinkDown, ""},
 		{"host end on a bridge", func(f *Facts) { link(f, "vethx").MasterIndex = 2 }, cause.HostLinkBridge, "is a port of eth0"},
 		{"container's end down", func(f *Facts) { link(f, "vethx").Flags &^= net.FlagRunning }, cause.ContainerLinkDown, ""},
 		{"a rule leads elsewhere", func(f *Facts) {

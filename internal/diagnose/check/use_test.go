@@ -8,6 +8,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/inuse"
+	"stellar.io/stellar/routes"
 )
 
 func codes(found []api.CheckFinding) (out []string) {
@@ -56,6 +57,7 @@ func TestClosedPeer(t *testing.T) {
 		Member: true, Peers: []Peer{{Name: "b", Address: at, Asked: true, Silent: "timeout", Closed: true}},
 		Answers: map[netip.Addr][]string{at.Addr(): {"02:00:00:00:00:02"}}, Status: []api.Check{{Name: api.CheckLeader, State: api.Warn, Reason: "no leader"}},
 	}
+	f.Routes = []routes.Status{{Node: "b", Gateway: at.Addr(), Device: "eth0", State: routes.OK}}
 	if got := codes(evaluate(f)); !slices.Equal(got, []string{"port-filtered b"}) {
 		t.Error(got)
 	}
