@@ -51,17 +51,16 @@ func (f *Facts) sourceWithinCluster(rewrite firewall.Rewrite) verdict {
 }
 
 func (f *Facts) sourceOutsideCluster(rewrite firewall.Rewrite) verdict {
+	source := netip.PrefixFrom(f.Local.Address, f.Local.Address.BitLen())
+	bridge := firewall.DockerBridge{Name: f.BridgeName, Masqueraded: source}
 	switch {
 	case rewrite.Certain:
 		return fine("masqueraded (%s)", strings.TrimPrefix(rewrite.Where, "nftables chain "))
+	case f.leavesByPlainBridge() && f.Host.Filters.Masquerades(bridge, f.Uplink().Name, f.Remote.Address):
+		return fine("masqueraded by Docker")
 	case len(f.Host.Filters.Doubts) > 0:
 		return unknown("%s", f.Host.Filters.Doubts[0])
 	case f.leavesByPlainBridge():
-		source := netip.PrefixFrom(f.Local.Address, f.Local.Address.BitLen())
-		bridge := firewall.DockerBridge{Name: f.BridgeName, Masqueraded: source}
-		if f.Host.Filters.Masquerades(bridge, f.Uplink().Name, f.Remote.Address) {
-			return fine("masqueraded by Docker")
-		}
 		return f.dockerRulesMissing("NAT", "the bridge "+f.BridgeName, offline)
 	case rewrite.Where != "":
 		return warning(cause.Masquerade, "", "may be masqueraded: %s: %s", rewrite.Where, rewrite.Rule)
