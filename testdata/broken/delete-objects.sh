@@ -23,5 +23,5 @@ for network in $(stellar network ls -o name | grep -vxE 'default|edge|office'); 
   stellar network rm "$network" --force --yes
 done
 for network in mail games mail-default post-default; do
-  stellar network set "$network" --exit none
+  stellar network set "$network" --exit none || true # Most set-ups leave no exit.
 done
