@@ -46,7 +46,8 @@ func TestForwardedPort(t *testing.T) {
 	home.joinAt(server, "192.0.2.1")
 	project := home.project("code", codeProject)
 	project.compose("up", "-d")
-	git := sshd.Start(t, sshd.Config{Netns: "/proc/" + home.docker("inspect", "-f", "{{.State.Pid}}", "code-git-1") + "/ns/net", Listen: ":22"})
+	gitNamespace := "/proc/" + home.docker("inspect", "-f", "{{.State.Pid}}", "code-git-1") + "/ns/net"
+	git := sshd.Start(t, sshd.Config{Netns: gitNamespace, Listen: ":22"})
 	before := server.host.Run(t, "sh", "-c", "nft -t list ruleset 2>/dev/null | grep '{$' | sort; iptables -S; ip rule")
 
 	server.forward("2222", "git:22", "--network", "code-back")
@@ -68,6 +69,7 @@ func TestForwardedPort(t *testing.T) {
 	server.refuses(5, "its own LAN", "trace", "192.168.1.7", "192.0.2.1:27015/udp")
 	home.refuses(5, "internal networks", "trace", "code-db-1", "a:2222")
 	home.cli("trace", "code-git-1", "a:2222")
+	agreeOnBoundProgram(server, home, client, gitNamespace)
 
 	lost := client.keepsAsking("192.0.2.1:27015")
 	for _, n := range []*node{server, home} {
@@ -106,6 +108,23 @@ func TestForwardedPort(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// agreeOnBoundProgram forwards a port to a program of git that is bound to an address at which the packets do not arrive.
+// All commands must give the same reason.
+func agreeOnBoundProgram(server, home *node, client visitor, gitNamespace string) {
+	const address = "198.51.100.9"
+	t := server.t
+	home.host.Run(t, "nsenter", "--net="+gitNamespace, "ip", "address", "add", address+"/32", "dev", "lo")
+	sshd.Start(t, sshd.Config{Netns: gitNamespace, Listen: address + ":23"})
+	server.cli("port", "add", "2223", "git:23", "--network", "code-back")
+	const reason = "the program listens only on " + address + ":23"
+	server.awaitOutput(reason, "port", "ls", "-o", "json")
+	server.awaitOutput(reason, "check")
+	server.awaitOutput(reason, "trace", client.address, "a:2223")
+	server.awaitOutput(reason, "trace", "b", "git.code-back:23")
+	server.cli("port", "rm", "2223")
+	home.host.Run(t, "nsenter", "--net="+gitNamespace, "ip", "address", "del", address+"/32", "dev", "lo")
 }
 
 // restrictClients gives the ports of TestForwardedPort allow-lists, which always name the client.
