@@ -106,7 +106,7 @@ func (b *brokenCluster) proves(t *testing.T, s broken.Setup, commands []string, 
 func (b *brokenCluster) awaitRepaired(t *testing.T, when string, s broken.Setup, commands []string, others bystanders) {
 	t.Helper()
 	b.awaitOpen(t, when, slices.Concat(s.Traffic, others.open))
-	if err := wait.Poll(func() error { return b.checkPasses(s) }); err != nil {
+	if err := wait.Poll(func() error { return b.checkPasses(s, commands) }); err != nil {
 		t.Errorf("%s: %v", when, err)
 	}
 	if slices.Contains(commands, "trace") {
@@ -118,10 +118,14 @@ func (b *brokenCluster) awaitRepaired(t *testing.T, when string, s broken.Setup,
 }
 
 // checkPasses returns an error while check finds anything but the warnings that the set-up lists in its field remains.
-func (b *brokenCluster) checkPasses(s broken.Setup) error {
+// commands have printed the fix. A fix of trace opens only the traced path, so if check has printed another fix, its finding
+// may remain until the round for that fix.
+func (b *brokenCluster) checkPasses(s broken.Setup, commands []string) error {
+	checkHasOwnFix := slices.Contains(s.Find, "check") && !slices.Contains(commands, "check")
 	found, err := b.check(b.nodes[s.At])
 	found = slices.DeleteFunc(found, func(f api.CheckFinding) bool {
-		return f.Severity == api.SeverityWarning && slices.Contains(s.Remains, f.Code)
+		isTolerated := f.Severity == api.SeverityWarning && slices.Contains(s.Remains, f.Code)
+		return isTolerated || checkHasOwnFix && f.Code == s.Code
 	})
 	if len(found) > 0 {
 		return fmt.Errorf("check still finds:%s", findingsText(found))
