@@ -88,7 +88,7 @@ func (b *brokenCluster) proves(t *testing.T, s broken.Setup, commands []string, 
 		if code == cause.AgentDown { // An agent that starts may repair the fault by itself.
 			b.awaitOpen(t, when, s.Traffic)
 		}
-		next, isCommand := b.resolve(t, adviceOf(fix.Node, b.awaitFinding(t, fix.Node, code)))
+		next, isCommand := b.resolve(t, adviceOf(s.At, b.awaitFinding(t, s.At, code)))
 		if !isCommand {
 			t.Fatalf("the fix of %s is no command", code)
 		}
