@@ -115,8 +115,9 @@ func (in ContainerInterface) otherPaths(own trace.Facts) (paths []trace.Facts) {
 	outside.Remote = api.TraceEnd{Kind: api.TraceOutside, Address: outsider[publish.Anyone]}
 	reply := outside
 	reply.Bound = true
-	for _, dev := range in.Siblings { // Without the source rule, a reply to that network would leave by dev.
-		if addrs := in.IPv4.AddrsOf(dev); len(addrs) > 0 {
+	// The default route can hide that the source rule is missing, but the route to another network cannot.
+	for _, dev := range in.Siblings {
+		if addrs := in.IPv4.AddrsOf(dev); len(addrs) > 0 && !in.IPv4.HasSourceRule(in.Address) {
 			reply.Remote.Address = neighbourOf(addrs[0].Addr())
 		}
 	}

@@ -108,6 +108,19 @@ func TestContainerPath(t *testing.T) {
 			c.addNetwork()
 			c.inside.Rules = c.inside.Rules[1:]
 		}},
+		{"two networks and wg-quick, whose rules come first", "", same, func(c fixture) {
+			c.addNetwork()
+			c.inside.AddRoute("10.8.0.0/16 via 169.254.1.1 dev eth1 table 9") // as by "lookup main suppress_prefixlength 0"
+			c.inside.AddRule(90, 9)
+		}},
+		{"a kill switch that exempts the cluster", "", same, func(c fixture) {
+			c.inside.AddRoute("192.0.0.0/2 type unreachable table 9")
+			c.inside.AddRule(90, 9)
+		}},
+		{"the program has moved the default route", "", same, func(c fixture) {
+			c.addNetwork()
+			c.inside.AddRoute("192.0.0.0/2 via 169.254.1.1 dev eth1")
+		}},
 		{"a granted network by the wrong interface", cause.ContainerRoute, "", func(c fixture) {
 			c.addNetwork()
 			c.in.Targets = []Target{{Addr: netip.MustParseAddr("10.8.1.1"), By: []string{"eth0"}}}

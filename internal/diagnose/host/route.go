@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -121,6 +122,13 @@ func (s *Snapshot) InternetDev() string {
 }
 
 var globalUnicast = netip.MustParsePrefix("2000::/3")
+
+// HasSourceRule reports whether a policy rule chooses a table for the packets from exactly this address.
+func (s *Snapshot) HasSourceRule(src netip.Addr) bool {
+	return slices.ContainsFunc(s.Rules, func(r nlx.PolicyRule) bool {
+		return r.Lookup && r.Src.IsSingleIP() && r.Src.Addr() == src
+	})
+}
 
 func (s *Snapshot) routeOf(answer nlx.Lookup, err error) Route {
 	if err != nil {

@@ -22,14 +22,13 @@ func (f *Facts) routeInContainer() host.Route {
 }
 
 // containerRoute adds the hop for the container's choice of an interface and a next hop.
-func (p *path) containerRoute() { p.add(whatRoute, p.f.Local.String(), p.f.containerRouteState()) }
-
-func (f *Facts) containerRouteState() verdict {
-	r := f.routeInContainer()
-	if r.Dev != f.Ifname && r.Type != unix.RTN_LOCAL {
-		return f.wrongInterface(r)
+func (p *path) containerRoute() {
+	f, r := p.f, p.f.routeInContainer()
+	rule := f.wrongInterface
+	if r.Dev == f.Ifname || r.Type == unix.RTN_LOCAL {
+		rule = f.containerGateway
 	}
-	return f.containerGateway(r)
+	p.add(whatRoute, f.Local.String(), rule(r))
 }
 
 // wrongInterface explains why the container does not send to Remote by its interface.
@@ -38,9 +37,6 @@ func (f *Facts) wrongInterface(r host.Route) verdict {
 	bySibling := slices.Contains(f.Endpoint.Siblings, r.Dev)
 	isMissing := r.Err != nil || bySibling
 	containsDst := func(subnet netip.Prefix) bool { return subnet.Contains(dst) }
-	hasSourceRule := slices.ContainsFunc(f.Container.Rules, func(rule nlx.PolicyRule) bool {
-		return rule.Lookup && rule.Src.IsSingleIP() && rule.Src.Addr() == f.Local.Address
-	})
 	switch {
 	case isMissing && !f.ContainerLink().Up():
 		return unknown("no route to %s: %s is down", dst, f.Ifname)
@@ -52,7 +48,7 @@ func (f *Facts) wrongInterface(r host.Route) verdict {
 		return unknown("no route to %s by %s: it is outside the container's networks", dst, f.Ifname)
 	case r.Err != nil:
 		return broken(cause.ContainerRoute, f.repair(), "%s has no route to %s: %v", f.Local, dst, r.Err)
-	case f.Bound && (bySibling || f.Secondary && !hasSourceRule):
+	case f.Bound && (bySibling || f.Secondary && !f.Container.HasSourceRule(f.Local.Address)):
 		return broken(cause.ContainerRoute, f.repair(),
 			"%s lacks the source rule for %s or its route: packets from that address leave by %s instead of %s",
 			f.Local, f.Local.Address, r.Dev, f.Ifname)
@@ -99,5 +95,8 @@ func (f *Facts) defaultRoute() verdict {
 			"%s has default routes through both %s and %s: replies may leave by the wrong interface",
 			f.Local, f.Container.LinkName(defaults[0].Index), f.Container.LinkName(defaults[1].Index))
 	}
-	return f.containerRouteState()
+	if r := f.routeInContainer(); r.Dev == f.Ifname {
+		return f.containerGateway(r)
+	}
+	return fine("") // The container's program may have chosen another route, or blocked it.
 }
