@@ -152,11 +152,9 @@ func (b *brokenCluster) apply(t *testing.T, fix broken.Fix) {
 	for _, node := range nodes {
 		for _, command := range fix.Commands {
 			t.Logf("%s# %s", node, command)
+			command = strings.Replace(command, "systemctl reload ", "systemctl restart ", 1)
 			if service, isRestart := strings.CutPrefix(command, "systemctl restart "); isRestart {
 				b.restart(t, node, service)
-				continue
-			}
-			if strings.HasPrefix(command, "systemctl reload ") { // The bed runs no network manager.
 				continue
 			}
 			if strings.HasPrefix(command, "stellar agent config ") {
@@ -200,6 +198,7 @@ func (b *brokenCluster) restart(t *testing.T, node, service string) {
 	case service == "docker" && b.docker[node] != nil:
 		b.docker[node].daemon.stop(syscall.SIGTERM)
 		b.docker[node].daemon.start(n)
+	case service == "systemd-networkd" || service == "NetworkManager": // The bed has only their files.
 	default:
 		t.Fatalf("node %s has no service %q", node, service)
 	}

@@ -24,17 +24,34 @@ func (p *Plan) Exposure(services []string, scale map[string]int, existing []api.
 		if p.services[service].Run != nil {
 			replicas = 1 // A one-off container has its service's labels, so it counts as the first replica.
 		}
-		networks := p.services[service].Networks
-		if owner := p.services[p.Owner(service)]; owner != nil {
-			networks = slices.Concat(networks, owner.Networks)
-		}
-		for _, n := range networks {
+		for _, n := range p.reachableNetworks(service) {
 			if have, _ := NetworkNamed(existing, n.Name); have.Discovery {
 				exposure[n.Name] = append(exposure[n.Name], p.ContainerNames(service, replicas)...)
 			}
 		}
 	}
 	return exposure
+}
+
+// reachableNetworks returns the networks of a service, including those of the service whose namespace it shares.
+func (p *Plan) reachableNetworks(service string) []*Network {
+	networks := p.services[service].Networks
+	if owner := p.services[p.Owner(service)]; owner != nil {
+		networks = slices.Concat(networks, owner.Networks)
+	}
+	return networks
+}
+
+// stillDiscovered returns the entries of api.ProjectSource.Discovered that the compose file still has. The user's consent
+// ends when a service leaves the network or the file.
+func (c *Cluster) stillDiscovered() []string {
+	return filter(c.Source().Discovered, func(entry string) bool {
+		network, service, _ := strings.Cut(entry, "/")
+		if !c.Plan.Has(service) {
+			return len(c.Line.Services()) > 0 // Docker loads only the services that the command names.
+		}
+		return slices.ContainsFunc(c.Plan.reachableNetworks(service), func(n *Network) bool { return n.Name == network })
+	})
 }
 
 // NewExposure is like Plan.Exposure, but omits the services that a network has shown to proxies before. So a repeated

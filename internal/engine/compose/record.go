@@ -140,6 +140,7 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	hazards := slices.Concat(s.fileHazards(d.services), c.plainHazards(ctx, cl))
 	c.announce(d, hazards, source.Hazards)
 	c.announcePublicPorts(ctx, cl, without(d.services, publishedBefore))
+	source.Discovered = c.stillDiscovered()
 	source.Unpublished = c.unpublishedAfter(d.services, publishedBefore)
 	isAccepted := func(hazard string) bool {
 		return slices.ContainsFunc(union(source.Hazards, hazards), sameProblem(hazard))
