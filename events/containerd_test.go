@@ -186,7 +186,7 @@ func TestContainerdLook(t *testing.T) {
 		} {
 			must(t, ctrd.Create(r))
 		}
-		must(t, ctrd.Run(testx.Run{ID: "runs", Flags: []string{"--runc-binary", "runc", "--hostname", "chosen"}}))
+		must(t, ctrd.Run(testx.Run{ID: "runs", Flags: []string{"--runc-binary", "runc"}}))
 
 		c, r := watch(t, patient(ctrd.Address))
 		r.waitSynced(t, 1)
@@ -269,7 +269,15 @@ func pinNetNS(t *testing.T) string {
 // complete again, tasks have lived on.
 func checkStoreHostname(t *testing.T, c *Client, look func(id string) Container) {
 	t.Helper()
-	plain, named := look("plain"), look("runs")
+	// Not every version of ctr has --hostname, so write the user's host name as that flag would.
+	ctx := inNamespace(t.Context(), "default")
+	resp, err := c.containers.Get(ctx, &containersapi.GetContainerRequest{ID: "bare"})
+	must(t, err)
+	resp.Container.Spec.Value = append([]byte(`{"hostname":"chosen",`), resp.Container.Spec.Value[1:]...)
+	_, err = c.containers.Update(ctx, &containersapi.UpdateContainerRequest{Container: resp.Container})
+	must(t, err)
+
+	plain, named := look("plain"), look("bare")
 	for _, name := range []string{"first", "second", ""} {
 		must(t, c.StoreHostname(t.Context(), plain.Key, plain.Created, name))
 		if got := look("plain"); got.StoredHostname != name || got.Hostname != "" {
