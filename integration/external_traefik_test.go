@@ -33,8 +33,7 @@ func TestMoveTraefikToServer(t *testing.T) {
 	h.copyTraefikToServer()
 	h.allSitesAnswer()
 	h.follow(readSection(t, moveTraefikGuide, "3.")...)
-	lastSteps := readSection(t, moveTraefikGuide, "4.")
-	h.follow(lastSteps[len(lastSteps)-1]) // The earlier step is the alternative, which keeps the Traefik at home.
+	h.follow(readSection(t, moveTraefikGuide, "4.")...)
 	h.allSitesAnswer()
 	h.server.tracesToTarget("traefik", "nas:5000")
 	h.discoveryOmitsExternalServices()

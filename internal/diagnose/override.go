@@ -23,7 +23,8 @@ func (p *parts) overrideTarget(names nameTable, typed string) (target string) {
 // that the reports of all nodes merge into one.
 func (b *Backend) recordReport(p *parts) (report settings.RecordReport) {
 	if b.cfg.DNS.Enabled {
-		p.View(func(s *ipam.State) { report = settings.EvaluateRecords(s, serverFor(s, "")) })
+		peers := p.Monitored()
+		p.View(func(s *ipam.State) { report = settings.EvaluateRecords(s, peers, serverFor(s, "")) })
 	}
 	return report
 }

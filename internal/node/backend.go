@@ -102,7 +102,7 @@ func (n *Node) newBackends() backends {
 		settingBackend: settings.Backend{
 			Ready: of(n, func(p *parts) settings.Cluster { return p.Member }), RefuseUsed: refuseUsedIPv6,
 			Await:   func(ctx context.Context, index uint64) { n.networkBackend.Await(ctx, index) },
-			CatchUp: n.catchUp,
+			CatchUp: n.catchUp, Peers: n.peers,
 		},
 		routeAdmin:      routes.Admin{Ready: n.routeManager},
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, ready),

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/directory"
 	"stellar.io/stellar/internal/enginestate/dockerstate"
@@ -66,7 +65,6 @@ func (n *Node) runForwards(ctx context.Context, p *parts) error {
 // runRecordPins maintains the pins of the DNS records until ctx ends.
 func (n *Node) runRecordPins(ctx context.Context, p *parts) error {
 	return p.records.Run(ctx, settings.PinSources{
-		Cluster: p.Member, Self: n.id.ID, Leads: p.Leads, VoidsPin: p.External.VoidsPin,
-		IsDead: func(node ipam.NodeID) bool { return n.peers().Of(node).State == monitor.Dead },
+		Cluster: p.Member, Self: n.id.ID, Leads: p.Leads, Peers: n.peers, VoidsPin: p.External.VoidsPin,
 	})
 }

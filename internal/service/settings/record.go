@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -29,6 +30,7 @@ type recordRequest struct {
 	value       string // empty to remove the record
 	target      string // the value in its canonical form, if it is a name
 	selector    string // the value of --pin
+	peers       monitor.Snapshot
 }
 
 // setRecord creates or replaces a DNS record, or removes the record if the value is empty. A name outside the cluster
@@ -43,7 +45,7 @@ func (a Backend) setRecord(ctx context.Context, n Cluster, typed string, change 
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}
-	r := recordRequest{typed: typed, name: name, value: strings.Join(values, " "), selector: change.Pin}
+	r := recordRequest{typed: typed, name: name, value: strings.Join(values, " "), selector: change.Pin, peers: a.Peers()}
 	if len(records) == 0 {
 		return n.Propose(ctx, ipam.Set{Key: ipam.SettingName + name})
 	}
@@ -61,7 +63,7 @@ func (a Backend) setRecord(ctx context.Context, n Cluster, typed string, change 
 	return n.Propose(ctx, commands[0], commands[1:]...)
 }
 
-// commands returns the command that sets the record, followed by the one that pins it, if any.
+// commands returns the commands that set the record and pin it.
 func (r recordRequest) commands(s *ipam.State) ([]ipam.Command, error) {
 	var set ipam.Command = ipam.Set{Key: ipam.SettingName + r.name, Value: r.value}
 	if zone.IsPublic(s, r.typed) {
@@ -79,7 +81,13 @@ func (r recordRequest) commands(s *ipam.State) ([]ipam.Command, error) {
 	if owner == (ipam.NameOwner{}) || mustWait {
 		return []ipam.Command{set}, err
 	}
-	return []ipam.Command{set, ipam.PinRecord{Name: r.name, Target: r.value, To: owner, Chosen: true}}, nil
+	pin := ipam.PinRecord{Name: r.name, Target: r.value, To: owner, Chosen: true}
+	if owner.External {
+		// The service's node may be about to void an equal pin of a removed service. Removing the record in the same entry
+		// gives the pin a new revision.
+		return []ipam.Command{ipam.Set{Key: ipam.SettingName + r.name}, set, pin}, nil
+	}
+	return []ipam.Command{set, pin}, nil
 }
 
 // overrideValue returns the value that an override stores, in which a target has its network.
@@ -97,9 +105,9 @@ func (r recordRequest) overrideValue(s *ipam.State) string {
 }
 
 // chooseOwner returns the owner to which the record is to be pinned. The zero owner leaves the pin as it is: that is so
-// while the pinned owner runs, and if the target does not have exactly one running owner.
+// if the pinned owner does not run, and the target does not have exactly one running owner.
 func (r recordRequest) chooseOwner(s *ipam.State) (owner ipam.NameOwner, err error) {
-	target := zone.TargetsOf(s).Find(r.value)
+	target := zone.TargetsOf(s, r.peers).Find(r.value)
 	if target == nil {
 		if r.selector != "" {
 			err = api.Errorf(api.CodeInvalid, "--pin needs the name of a container or a service as the target, not %s", input.Quote(r.value))
@@ -114,7 +122,10 @@ func (r recordRequest) chooseOwner(s *ipam.State) (owner ipam.NameOwner, err err
 	if r.selector != "" {
 		return r.selectOwner(owners, target, pinned)
 	}
-	if running := owners.Select(target.Running, ""); len(running) == 1 && owners.HostsOf(pinned, target.Running) == nil {
+	if owners.HostsOf(pinned, target.Running) != nil {
+		return pinned, nil
+	}
+	if running := owners.Select(target.Running, ""); len(running) == 1 {
 		owner = running[0].NameOwner
 	}
 	return owner, nil

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/service/apifinding"
 	"stellar.io/stellar/ipam"
@@ -29,17 +30,18 @@ type RecordReport struct {
 // recordEvaluator builds a RecordReport.
 type recordEvaluator struct {
 	RecordReport
-	state  *ipam.State
-	owners zone.Owners
-	server string // the node on which to type a fix; empty for this one
+	state   *ipam.State
+	owners  zone.Owners
+	targets *zone.Targets
+	server  string // the node on which to type a fix; empty for this one
 }
 
-// EvaluateRecords inspects all records of the state. If server is not empty, each fix says to type its command on that node.
-func EvaluateRecords(s *ipam.State, server string) RecordReport {
-	e := recordEvaluator{state: s, owners: zone.OwnersOf(s), server: server}
-	targets := zone.TargetsOf(s)
+// EvaluateRecords inspects all records of the state. peers tells which machines are dead. If server is not empty, each fix
+// says to type its command on that node.
+func EvaluateRecords(s *ipam.State, peers monitor.Snapshot, server string) RecordReport {
+	e := recordEvaluator{state: s, owners: zone.OwnersOf(s), targets: zone.TargetsOf(s, peers), server: server}
 	for name, value := range s.Names() {
-		switch target := targets.Find(value); {
+		switch target := e.targets.Find(value); {
 		case s.Overrides(name) && !zone.IsPublic(s, name):
 			e.suspendedOverride(name)
 		case target == nil:
@@ -69,19 +71,17 @@ func (e *recordEvaluator) unpinned(name string, target *zone.Target) {
 		e.Notes = append(e.Notes, fmt.Sprintf(missing, name, e.state.Setting(ipam.SettingName+name), removal(name)))
 	}
 	// Without a network, the target may mean another owner in each network, and no client can confuse those.
-	all := e.owners.Select(target.Running, "")
-	for i, first := range all {
-		if !slices.ContainsFunc(all[i+1:], func(other zone.Choice) bool { return other.Network == first.Network }) {
-			continue
-		}
-		fix := e.pinFixes(name, all)
-		if !e.state.MembersHaveLevel(ipam.RecordPinLevel) {
-			fix = "upgrade Stellar on all nodes; then, " + fix
-		}
-		const ambiguous = "the record %s is not pinned, because unrelated targets are called %s in network %s: %s"
-		e.warn(cause.NameShared, name, fmt.Sprintf(ambiguous, name, target.Name, first.Network, listOwners(all)), fix)
+	network := target.AmbiguousIn(e.owners)
+	if network == "" {
 		return
 	}
+	all := e.owners.Select(target.Running, "")
+	fix := e.pinFixes(name, all)
+	if !e.state.MembersHaveLevel(ipam.RecordPinLevel) {
+		fix = "upgrade Stellar on all nodes; then, " + fix
+	}
+	const ambiguous = "the record %s is not pinned, because unrelated targets are called %s in network %s: %s"
+	e.warn(cause.NameShared, name, fmt.Sprintf(ambiguous, name, target.Name, network, listOwners(all)), fix)
 }
 
 func (e *recordEvaluator) pinned(name string, target *zone.Target) {
@@ -89,12 +89,12 @@ func (e *recordEvaluator) pinned(name string, target *zone.Target) {
 	if !pin.Void && e.owners.HostsOf(pin.Owner, target.Running) != nil {
 		return
 	}
-	message := fmt.Sprintf("the record %s has no address, because it is pinned to %s, which ", name, pin.Owner)
-	restart := ""
+	message := fmt.Sprintf("the record %s has no address, because it is pinned to %s, which does not run", name, pin.Owner)
+	restart := "start that target; or "
 	if pin.Void {
-		message += "has been removed"
-	} else {
-		message, restart = message+"does not run", "start that target; or "
+		message, restart = fmt.Sprintf("the record %s has no address, because it is pinned to %s, which has been removed", name, pin.Owner), ""
+	} else if slices.ContainsFunc(e.owners.HostsOf(pin.Owner, target.Stopped), e.targets.IsDead) {
+		message, restart = fmt.Sprintf("the record %s is pinned to %s, whose machine is dead", name, pin.Owner), "start that machine; or "
 	}
 	if others := e.owners.Select(target.Running, ""); others != nil {
 		e.warn(cause.RecordTargetGone, name, message, restart+e.pinFixes(name, others))

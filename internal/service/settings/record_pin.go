@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/loop"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -24,7 +25,7 @@ type PinSources struct {
 	Cluster Cluster
 	Self    ipam.NodeID
 	Leads   func() bool
-	IsDead  func(ipam.NodeID) bool
+	Peers   func() monitor.Snapshot // tells which machines are dead
 	// VoidsPin reports whether this node has removed an external service since a record was pinned to it.
 	VoidsPin func(service string, pinned ipam.Revision) bool
 }
@@ -60,12 +61,12 @@ func (p *RecordPinner) Run(ctx context.Context, src PinSources) error {
 // syncPins proposes the pending changes of the pins. It goes on after a failure, and returns the errors.
 func (src PinSources) syncPins(ctx context.Context) (err error) {
 	var commands []ipam.Command
-	leads := src.Leads()
+	leads, peers := src.Leads(), src.Peers()
 	src.Cluster.View(func(s *ipam.State) {
 		commands = src.voidedPins(s)
 		// During a reclaim, the state may lack the containers that make a name ambiguous.
 		if c, _ := s.Cluster(); leads && !c.Reclaim && s.MembersHaveLevel(ipam.RecordPinLevel) {
-			commands = append(commands, src.pinUpdates(s)...)
+			commands = append(commands, pinUpdates(s, peers)...)
 		}
 	})
 	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
@@ -90,8 +91,8 @@ func (src PinSources) voidedPins(s *ipam.State) (commands []ipam.Command) {
 }
 
 // pinUpdates returns a command for each record whose pin the leader must set or move.
-func (src PinSources) pinUpdates(s *ipam.State) (commands []ipam.Command) {
-	targets, owners := zone.TargetsOf(s), zone.OwnersOf(s)
+func pinUpdates(s *ipam.State, peers monitor.Snapshot) (commands []ipam.Command) {
+	targets, owners := zone.TargetsOf(s, peers), zone.OwnersOf(s)
 	for name, value := range s.Names() {
 		target, pin := targets.Find(value), s.RecordPin(name)
 		if target == nil || pin.Void {
@@ -101,7 +102,7 @@ func (src PinSources) pinUpdates(s *ipam.State) (commands []ipam.Command) {
 		if pin.Owner == (ipam.NameOwner{}) {
 			update.To = soleOwner(owners, name, target)
 		} else {
-			update.To = src.follow(owners, pin.Owner, target)
+			update.To = follow(owners, pin.Owner, slices.DeleteFunc(owners.HostsOf(pin.Owner, target.Running), targets.IsDead))
 		}
 		if update.To != update.From {
 			commands = append(commands, update)
@@ -121,9 +122,8 @@ func soleOwner(owners zone.Owners, record string, target *zone.Target) ipam.Name
 	return all[0].NameOwner
 }
 
-// follow returns the pin that the running replicas of a pinned owner call for.
-func (src PinSources) follow(owners zone.Owners, pin ipam.NameOwner, target *zone.Target) ipam.NameOwner {
-	alive := slices.DeleteFunc(owners.HostsOf(pin, target.Running), func(h zone.Host) bool { return src.IsDead(h.Node) })
+// follow returns the pin that the pinned owner's running replicas on live machines call for.
+func follow(owners zone.Owners, pin ipam.NameOwner, alive []zone.Host) ipam.NameOwner {
 	if len(alive) == 0 {
 		return pin
 	}

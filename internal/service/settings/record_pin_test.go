@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/external"
 	"stellar.io/stellar/ipam"
@@ -20,6 +21,7 @@ const nasNode ipam.NodeID = "0000000000000000000000000000000b"
 type member struct {
 	node                              ipam.NodeID
 	namespace, name, project, service string
+	aliases                           string
 	marks                             zone.Marks
 }
 
@@ -62,7 +64,7 @@ func (c *testCluster) run(m member) ipam.BindLease {
 		c.must(ipam.SetService{Fence: fence, Addr: at, Owner: owner, Service: ipam.Service{Name: m.service, Ready: true}})
 	}
 	if m.project != "" {
-		c.must(ipam.SetLeaseNames{Fence: fence, Addr: at, Owner: owner, Names: m.marks.AddTo(ipam.LeaseNames{Project: m.project})})
+		c.must(ipam.SetLeaseNames{Fence: fence, Addr: at, Owner: owner, Names: m.marks.AddTo(ipam.LeaseNames{Project: m.project, Aliases: m.aliases})})
 	}
 	return bind
 }
@@ -82,10 +84,10 @@ func (c *testCluster) mustSet(name, value string) {
 	}
 }
 
-// leader returns the sources of a leader that has removed no service, and finds no machine dead.
+// leader returns the sources of a leader that has removed no service.
 func (c *testCluster) leader() PinSources {
 	return PinSources{
-		Cluster: c, Self: testNode, Leads: func() bool { return true }, IsDead: func(ipam.NodeID) bool { return false },
+		Cluster: c, Self: testNode, Leads: func() bool { return true }, Peers: c.monitor,
 		VoidsPin: func(string, ipam.Revision) bool { return false },
 	}
 }
@@ -161,7 +163,7 @@ func TestRecordKeepsItsOwner(t *testing.T) {
 	c.stop(blog)
 	c.mustSet(site, "web")
 	c.want("after a repeat while nothing runs", shopOwner, "")
-	notes := EvaluateRecords(c.state, "").Notes
+	notes := EvaluateRecords(c.state, nil, "").Notes
 	if len(notes) != 1 || !strings.Contains(notes[0], shopOwner+", which does not run") {
 		t.Fatalf("got the notes %q, want one for the pinned owner", notes)
 	}
@@ -194,6 +196,8 @@ func TestRecordWithoutNamesakes(t *testing.T) {
 	t.Parallel()
 	labelled := zone.Marks{Connected: true, ServiceByLabel: true}
 	secondShopWeb, blue, green := shopWeb, shopWeb, blogWeb
+	shopFront, blogFront := shopWeb, blogWeb
+	shopFront.aliases, blogFront.aliases = "front", "front"
 	secondShopWeb.name, blue.marks, green.marks = "shop-web-2", labelled, labelled
 	for name, tt := range map[string]struct {
 		target, owner string
@@ -204,6 +208,7 @@ func TestRecordWithoutNamesakes(t *testing.T) {
 		"labelled projects":        {"web.proxy", shopOwner, []member{blue, green}},
 		"another namespace":        {"web.proxy", "container web in namespace prod on node nas", []member{{node: nasNode, namespace: "prod", name: "web"}}},
 		"one name in two networks": {"traefik", "container traefik on node home", nil},
+		"a shared alias":           {"front.proxy", "", []member{shopFront, blogFront}},
 		"another network":          {"web.back", "", []member{shopWeb, blogWeb}},
 		"a public name":            {"web.com", "", []member{{node: nasNode, name: "web.com"}}},
 		"a node":                   {"nas.node", "", []member{{node: nasNode, name: "nas.node"}}},
@@ -301,9 +306,8 @@ func TestRecordPinFollowsReplica(t *testing.T) {
 			c.want("beside an unrelated project of that name", shopOwner, cause.RecordTargetGone)
 			continue
 		}
-		src := c.leader()
-		src.IsDead = func(node ipam.NodeID) bool { return node == testNode }
-		c.sync(src)
+		c.peers = monitor.Snapshot{testNode: {State: monitor.Dead}}
+		c.sync(c.leader())
 		c.must(ipam.RemoveNode{Node: testNode, Force: true})
 		c.want("after the removal of the dead machine", movedOwner, "")
 	}
@@ -319,7 +323,7 @@ func TestServiceRemovalVoidsRecordPin(t *testing.T) {
 	removed := ipam.Revision{Generation: 1, Index: c.state.Index()}
 	c.run(externalWeb)
 
-	worker := PinSources{Cluster: c, Self: nasNode, Leads: func() bool { return false }}
+	worker := PinSources{Cluster: c, Self: nasNode, Leads: func() bool { return false }, Peers: c.monitor}
 	worker.VoidsPin = func(name string, pinned ipam.Revision) bool { return name == "web" && pinned.Compare(removed) <= 0 }
 	c.sync(worker)
 	c.sync(c.leader())
@@ -327,6 +331,24 @@ func TestServiceRemovalVoidsRecordPin(t *testing.T) {
 	c.typeFix(c.record().Warning.Mend)
 	c.sync(worker)
 	c.want("after the fix", owner, "")
+
+	removed.Index = c.state.Index() // A script replaces the service and repeats the command before the node's next round.
+	c.mustSet(site, "web")
+	c.sync(worker)
+	c.want("after a repeat that overtakes the round", owner, "")
+}
+
+// The leases of a dead machine stay attached, but must not keep a record from the target's replacement.
+func TestRecordLeavesDeadMachine(t *testing.T) {
+	t.Parallel()
+	c := newPinCluster(t, member{node: nasNode, name: "web"})
+	c.mustSet(site, "web")
+	c.peers = monitor.Snapshot{nasNode: {State: monitor.Dead}}
+	c.run(shopWeb)
+	c.sync(c.leader())
+	c.want("beside a namesake", "container web on node nas", cause.RecordTargetGone)
+	c.mustSet(site, "web")
+	c.want("after a repeat", shopOwner, "")
 }
 
 // `stellar trace` and `stellar ping` must follow a pinned override as DNS does.

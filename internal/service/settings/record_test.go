@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
@@ -23,7 +24,10 @@ const testNode ipam.NodeID = "0000000000000000000000000000000a"
 type testCluster struct {
 	t     *testing.T
 	state *ipam.State
+	peers monitor.Snapshot
 }
+
+func (c *testCluster) monitor() monitor.Snapshot { return c.peers }
 
 func (c *testCluster) View(fn func(*ipam.State)) { fn(c.state) }
 
@@ -73,7 +77,7 @@ func (c *testCluster) start(network, name string, host byte) {
 }
 
 func (c *testCluster) backend() Backend {
-	return Backend{Ready: func() (Cluster, error) { return c, nil }, CatchUp: func(context.Context) error { return nil }}
+	return Backend{Ready: func() (Cluster, error) { return c, nil }, CatchUp: func(context.Context) error { return nil }, Peers: c.monitor}
 }
 
 func (c *testCluster) set(name, value string) error { return c.setPinned(name, value, "") }
@@ -158,7 +162,7 @@ func TestOverrideDiagnosis(t *testing.T) {
 		}
 	}
 	c.must(ipam.CreateNetwork{Name: "dev", Prefix: netip.MustParsePrefix("172.30.0.0/20"), SubnetBits: 24, Namespaces: "*"})
-	report := EvaluateRecords(c.state, "")
+	report := EvaluateRecords(c.state, nil, "")
 	if w := report.Warnings; len(w) != 1 || w[0].Code != cause.NameShadowed || w[0].Subject != "a.example.dev" {
 		t.Errorf("got the warnings %v, want one for the suspended override", w)
 	}

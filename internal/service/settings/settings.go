@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/ipam"
 )
 
@@ -31,6 +32,8 @@ type Backend struct {
 	Await func(ctx context.Context, index uint64)
 	// CatchUp waits until this node has applied all committed entries.
 	CatchUp func(ctx context.Context) error
+	// Peers tells which machines are dead.
+	Peers func() monitor.Snapshot
 }
 
 var _ server.Settings = Backend{}
@@ -41,6 +44,7 @@ func (a Backend) Settings(context.Context) ([]api.Setting, error) {
 	if err != nil {
 		return nil, err
 	}
+	peers := a.Peers()
 	var encrypt, relay string
 	var ipv6, named, routers []api.Setting
 	n.View(func(s *ipam.State) {
@@ -48,7 +52,7 @@ func (a Backend) Settings(context.Context) ([]api.Setting, error) {
 		m, _ := s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
 		relay = m.Name
 		ipv6, routers, named = ipv6Settings(s), routerSettings(s), recordSettings(s)
-		addWarnings(named, EvaluateRecords(s, "").Warnings)
+		addWarnings(named, EvaluateRecords(s, peers, "").Warnings)
 	})
 	return slices.Concat([]api.Setting{{Key: ipam.SettingEncrypt, Value: encrypt}, {Key: ipam.SettingRelay, Value: relay}}, ipv6, routers, named), nil
 }

@@ -84,7 +84,7 @@ func OverrideTarget(s *ipam.State, typed string) string {
 
 // pinnedDestination returns a name or an address that leads every client to the owner of a pinned record, or "".
 func pinnedDestination(s *ipam.State, r Record) string {
-	target := TargetsOf(s).Find(r.Value())
+	target := TargetsOf(s, nil).Find(r.Value())
 	if target == nil || r.PinVoid {
 		return ""
 	}

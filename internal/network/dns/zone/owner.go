@@ -59,9 +59,12 @@ func (o Owners) Includes(owner ipam.NameOwner, h *Host) bool {
 	if actual.Node == owner.Node {
 		return owner.IsSame(actual)
 	}
+	if actual.Service != owner.Service || actual.Project != owner.Project { // This spares most searches for the node's ID.
+		return false
+	}
 	ownersProject := project.Identity{Node: o.Nodes.NodeID(owner.Node), Project: owner.Project}
 	hostsProject := project.Identity{Node: h.Node, Project: actual.Project}
-	return actual.Service == owner.Service && o.Splits.InOneProject(ownersProject, hostsProject)
+	return o.Splits.InOneProject(ownersProject, hostsProject)
 }
 
 // Follow returns the pin that a port or a record needs while the host serving has its traffic. A pin follows its owner to

@@ -1,10 +1,12 @@
 package zone
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/ipam"
 )
 
@@ -32,7 +34,8 @@ func parseTarget(target string, hasNetwork func(string) bool) (t targetName, ok 
 
 // Target holds the containers and external services that have the name to which a record points.
 type Target struct {
-	Name             string // without the network and the domain
+	Name string // without the network and the domain
+	// A container on a dead machine counts as stopped, unless no other container with the name runs.
 	Running, Stopped []Host
 	// RecordKeys are the names of the records that the target may stand for as well.
 	RecordKeys []string
@@ -41,11 +44,18 @@ type Target struct {
 // Targets finds the targets of records in a state.
 type Targets struct {
 	state            *ipam.State
+	peers            monitor.Snapshot
 	running, stopped map[string][]*Host // by each short name; nil until a value needs them
 }
 
-// TargetsOf returns the Targets of a state. The result refers to s, and is not safe for concurrent use.
-func TargetsOf(s *ipam.State) *Targets { return &Targets{state: s} }
+// TargetsOf returns the Targets of a state. peers tells which machines are dead, and may be nil. The result refers
+// to s, and is not safe for concurrent use.
+func TargetsOf(s *ipam.State, peers monitor.Snapshot) *Targets {
+	return &Targets{state: s, peers: peers}
+}
+
+// IsDead reports whether a host is on a dead machine.
+func (x *Targets) IsDead(h Host) bool { return x.peers.Of(h.Node).State == monitor.Dead }
 
 // Find returns the Target of a record's value, or nil if the value cannot have an owner.
 func (x *Targets) Find(value string) *Target {
@@ -62,6 +72,10 @@ func (x *Targets) Find(value string) *Target {
 		x.running, x.stopped = hostsByName(in.hosts), hostsByName(in.unattached)
 	}
 	t := &Target{Name: name.short, Running: name.hostsIn(x.running), Stopped: name.hostsIn(x.stopped)}
+	if alive := slices.DeleteFunc(slices.Clone(t.Running), x.IsDead); len(alive) > 0 {
+		dead := slices.DeleteFunc(t.Running, func(h Host) bool { return !x.IsDead(h) })
+		t.Running, t.Stopped = alive, append(t.Stopped, dead...)
+	}
 	isUnset := func(key string) bool { return x.state.Setting(ipam.SettingName+key) == "" }
 	t.RecordKeys = slices.DeleteFunc([]string{name.short, name.short + "." + name.network}, isUnset)
 	return t
@@ -85,6 +99,21 @@ func (t targetName) hostsIn(index map[string][]*Host) (hosts []Host) {
 		}
 	}
 	return hosts
+}
+
+// AmbiguousIn returns a network in which running containers have the target's name without being meant to share it, or "".
+func (t *Target) AmbiguousIn(owners Owners) (network string) {
+	claims := map[string][]Claim{}
+	for _, h := range t.Running {
+		claim := Claim{Owner: owners.Of(&h), Node: h.Node, Container: h.containerID(), isAlias: h.hasAlias(t.Name)}
+		claims[h.Network] = append(claims[h.Network], claim)
+	}
+	for _, network := range slices.Sorted(maps.Keys(claims)) {
+		if collide(claims[network], owners.Splits) {
+			return network
+		}
+	}
+	return ""
 }
 
 // HostsOf returns those of the hosts that belong to an owner.
