@@ -118,27 +118,32 @@ func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) Answ
 		}
 		return out
 	}
+	z.addData(&out, dns.Question{Name: owner, Qtype: q.Qtype}, full, m, &v)
+	return out
+}
+
+// addData appends the records of an existing name, which has the meaning m, to the answer for q.
+func (z *Zone) addData(out *Answer, q dns.Question, full string, m Meaning, v *view) {
 	prefix, name := cutPortPrefix(full)
-	if (prefix != "") != (q.Qtype == dns.TypeSRV) && full != Domain {
-		return out
+	if prefix != "" && q.Qtype != dns.TypeSRV {
+		return
 	}
 	addrs, withheld := z.bestAddrs(name, m.Addrs())
 	switch q.Qtype {
 	case dns.TypeA, dns.TypeANY:
 		out.Withheld = withheld
 		for _, a := range z.rotated(addrs) {
-			out.RRs = append(out.RRs, &dns.A{Hdr: header(owner, dns.TypeA), A: a.AsSlice()})
+			out.RRs = append(out.RRs, &dns.A{Hdr: header(q.Name, dns.TypeA), A: a.AsSlice()})
 		}
 	case dns.TypeAAAA:
-		out.RRs = append(out.RRs, addressRecords(owner, q.Qtype, z.addrs6(full, addrs, client))...)
+		out.RRs = append(out.RRs, addressRecords(q.Name, q.Qtype, z.addrs6(full, addrs, v.client))...)
 	case dns.TypeSRV:
-		z.addSRV(&out, owner, full, addrs, &v)
+		z.addSRV(out, q.Name, full, addrs, v)
 	case dns.TypeSOA:
 		if full == Domain {
 			out.RRs = append(out.RRs, Authority())
 		}
 	}
-	return out
 }
 
 // recordInPlaceOf returns the name of the record for all networks that answers a query for NAME.NETWORK, or "". Such a
