@@ -107,7 +107,7 @@ func (o *namesakeOracle) allRunning() wantedReaches {
 }
 
 // withinProject returns the containers of the client's own project that a name reaches under plain Docker. Where Docker
-// answers with containers of several projects, Stellar may answer with only these (docs/names.md, "Compose projects").
+// answers with containers of several projects, Stellar may answer with only these (docs/names.md, "Which container a name means").
 func (o *namesakeOracle) withinProject(r namesakeRequest) (own reachResult) {
 	if r.client == nil || r.client.project == "" {
 		return own
