@@ -45,7 +45,7 @@ func interfacesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (ou
 			}
 			in.Targets = t.targets(e, all, samples)
 			if dns.IsValid() && e.Ifname == all[0].Ifname && !e.NoDNSRoute {
-				in.Targets = append(in.Targets, check.Target{Addr: dns, By: append([]string{e.Ifname}, in.Siblings...)})
+				in.Targets = append(in.Targets, check.Target{What: "the DNS server", Addr: dns, By: append([]string{e.Ifname}, in.Siblings...)})
 			}
 		}
 		out = append(out, in)
@@ -81,7 +81,7 @@ func (t topology) targets(e agent.Endpoint, all []agent.Endpoint, samples map[st
 			continue // Another endpoint of the container leads to this network.
 		}
 		for _, a := range samples[network] {
-			out = append(out, check.Target{Addr: a, By: allowed})
+			out = append(out, check.Target{What: "network " + network, Addr: a, By: allowed})
 		}
 	}
 	return out

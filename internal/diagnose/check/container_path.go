@@ -37,6 +37,7 @@ type ContainerInterface struct {
 
 // Target is an address to which a container in several networks needs a route.
 type Target struct {
+	What string // names the target in messages
 	Addr netip.Addr
 	By   []string // the container's interfaces that lead there
 }
@@ -89,6 +90,9 @@ func (f *Facts) pathFrom(e netsetup.Endpoint, in ContainerInterface) trace.Facts
 	path.Routed, path.Gateway = f.Routed || e.Apart, f.Gateway
 	path.Ifname, path.MAC, path.PID = e.Ifname, f.MACs[e.Addr], in.PID
 	path.Container, path.Secondary, path.Endpoint.Siblings = in.IPv4, !in.Out, in.Siblings
+	if in.Network != "" {
+		path.RemoteName = "network " + in.Network
+	}
 	if path.Routed {
 		path.Gateway = netsetup.RoutedGateway
 	}
@@ -105,13 +109,14 @@ func (in ContainerInterface) otherPaths(own trace.Facts) (paths []trace.Facts) {
 	}
 	for _, t := range in.Targets {
 		path := own
-		path.Remote.Address = t.Addr
+		path.Remote.Address, path.RemoteName = t.Addr, t.What
 		path.Endpoint.Siblings = slices.DeleteFunc(slices.Clone(in.Siblings), func(dev string) bool {
 			return slices.Contains(t.By, dev)
 		})
 		paths = append(paths, path)
 	}
 	outside := own
+	outside.RemoteName = ""
 	outside.Remote = api.TraceEnd{Kind: api.TraceOutside, Address: outsider[publish.Anyone]}
 	reply := outside
 	reply.Bound = true

@@ -3,6 +3,7 @@ package trace
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -47,20 +48,29 @@ func (f *Facts) wrongInterface(r host.Route) verdict {
 	case (f.Isolation.blocks() || f.Closed.blocks()) && !bySibling: // A later hop names the isolation.
 		return unknown("no route to %s by %s: it is outside the container's networks", dst, f.Ifname)
 	case r.Err != nil:
-		return broken(cause.ContainerRoute, f.repair(), "%s has no route to %s: %v", f.Local, dst, r.Err)
+		return broken(cause.ContainerRoute, f.repair(), "%s has no route to %s: %v", f.Local, f.destination(), r.Err)
 	case f.Bound && (bySibling || f.Secondary && !f.Container.HasSourceRule(f.Local.Address)):
 		return broken(cause.ContainerRoute, f.repair(),
 			"%s lacks the source rule for %s or its route: packets from that address leave by %s instead of %s",
 			f.Local, f.Local.Address, r.Dev, f.Ifname)
 	case bySibling:
 		return broken(cause.ContainerRoute, f.repair(),
-			"%s lacks the route to %s by %s: it sends by %s, which is in another network", f.Local, dst, f.Ifname, r.Dev)
+			"%s lacks the route to %s by %s: it sends by %s, which is in another network",
+			f.Local, f.destination(), f.Ifname, r.Dev)
 	case f.Secondary && f.Remote.Kind != api.TraceContainer:
 		return unknown("packets to %s leave by %s, which does not lead to this host", dst, r.Dev)
 	}
 	// The container's program may have added that interface on purpose, as a VPN does.
 	return broken(cause.ContainerRoute, f.inContainer("ip route get %s", dst),
 		"%s routes %s out of %s instead of %s: %s", f.Local, dst, r.Dev, f.Ifname, r).traceOnly()
+}
+
+// destination names Remote in a message.
+func (f *Facts) destination() string {
+	if f.RemoteName == "" {
+		return f.Remote.Address.String()
+	}
+	return f.RemoteName + " (" + f.Remote.Address.String() + ")"
 }
 
 // containerGateway evaluates the next hop of a route by the container's interface.
@@ -76,7 +86,7 @@ func (f *Facts) containerGateway(r host.Route) verdict {
 		fix = f.inContainer("ip route replace default via %s dev %s onlink", f.Gateway, f.Ifname)
 	}
 	return broken(cause.ContainerRoute, fix, "the route of %s to %s does not use the gateway %s: %s",
-		f.Local, dst, f.Gateway, r)
+		f.Local, f.destination(), f.Gateway, r)
 }
 
 // defaultRoute checks that the container has exactly one preferred default route, and then evaluates that route.
@@ -90,10 +100,16 @@ func (f *Facts) defaultRoute() verdict {
 		return warning(cause.DefaultRoute, fix,
 			"%s has no default route: it reaches no address outside of its networks", f.Local).asWarning()
 	}
-	if len(defaults) > 1 && defaults[0].Metric == defaults[1].Metric {
+	var devs []string
+	for _, r := range defaults {
+		if r.Metric == defaults[0].Metric {
+			devs = append(devs, f.Container.LinkName(r.Index))
+		}
+	}
+	if len(devs) > 1 {
 		return broken(cause.DefaultRoute, f.inContainer("ip route delete default dev %s", f.Ifname),
-			"%s has default routes through both %s and %s: replies may leave by the wrong interface",
-			f.Local, f.Container.LinkName(defaults[0].Index), f.Container.LinkName(defaults[1].Index))
+			"%s has %d default routes, through %s: replies may leave by the wrong interface",
+			f.Local, len(devs), strings.Join(devs, " and "))
 	}
 	if r := f.routeInContainer(); r.Dev == f.Ifname {
 		return f.containerGateway(r)

@@ -21,6 +21,8 @@ type Facts struct {
 	Node          string
 	Local, Remote api.TraceEnd
 	IPv6          bool // see UseIPv6
+	// RemoteName is set if Remote is a sample address that stands for more, such as "network back".
+	RemoteName string
 	// Port is the server's TCP port, or 0 if the path is that of all traffic.
 	Port      uint16
 	Answering bool // Local is the server
