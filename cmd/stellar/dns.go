@@ -68,9 +68,9 @@ func (a *app) dnsLsCommand() *cobra.Command {
 		Use: "ls", Aliases: aliases("ls"), Short: "List DNS names", Args: cobra.NoArgs,
 		Long: "STATE is \"answered\", or the reason why the address is left out of answers: \"not ready\",\n" +
 			"\"draining\", \"machine does not answer\", \"hidden by local container\" or \"ambiguous name\".\n" +
-			"A name is hidden if a container of this machine has it, even a stopped one. It is ambiguous\n" +
-			"if unrelated containers have it at the same distance. A shared name resolves to several\n" +
-			"containers. A name in a containerd namespace exists only for that namespace and for hosts.\n\n" +
+			"A remote name is hidden if a local container has it too, even a stopped one. It is ambiguous\n" +
+			"if several unrelated containers have an equal claim to it. A shared name resolves to several\n" +
+			"containers. Only its own containerd namespace, hosts and laptops resolve a name.\n\n" +
 			"A record under your own domain has no address while its \"target is not running\", and\n" +
 			"leaves the name public while its \"last label names a network\".",
 	}

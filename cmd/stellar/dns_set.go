@@ -21,9 +21,9 @@ func (a *app) dnsSetCommand() *cobra.Command {
 		Long: "Containers on all nodes can then resolve NAME or NAME.stellar.internal. The record points\n" +
 			"to IPv4 or IPv6 addresses, or to one other name. A container with the same name in the\n" +
 			"client's network takes precedence.\n\n" +
-			"A record that points to a container or a service is pinned to it, and never leads to\n" +
-			"another one of that name. If that target does not run, repeating the command pins the\n" +
-			"record to the one that does.\n\n" +
+			"A record that points to a container or a service is pinned to that target and its replicas.\n" +
+			"It never leads to a namesake. If the target is down, repeating the command pins the\n" +
+			"record to the running target of that name.\n\n" +
 			"NAME may lie under your own domain, and may be a wildcard. Laptops, phones and the\n" +
 			"containers that reach the target then get the record in place of the public address. Other\n" +
 			"types of records, such as MX and TXT, stay public. If the last label of NAME is a network,\n" +

@@ -70,7 +70,7 @@ func (b *Backend) unappliedExits(ctx context.Context, p *parts) (findings []caus
 		case !e.networkExists && !isRecovering: // During a recovery, the nodes still report the networks that the backup lacks.
 			findings = append(findings, cause.Finding{
 				Code: cause.ExitUnused, Severity: cause.Warning, Subject: e.Network,
-				Message: fmt.Sprintf("network %s no longer exists, but its exit %s has stayed, and will apply to a new network of that name", e.Network, e.Node),
+				Message: fmt.Sprintf("network %s no longer exists, but its exit %s is still set, and will apply to a new network of that name", e.Network, e.Node),
 				Mend:    fmt.Sprintf("if no container will need that exit again: on node %s: stellar network set %s --exit none", server, e.Network),
 			})
 		}

@@ -80,7 +80,7 @@ func guestPolicy(network string, allowed ipam.AllowFrom, src netip.Addr, bridge 
 	fix := admissionFix(network, strings.Replace(string(allowed), string(ipam.AllowPrivate), src.String(), 1), src)
 	fix.Caveat = fix.Caveat.And(cause.Caveat{Effect: "it closes them to other private addresses"})
 	return trace.Policy{
-		Rule: fmt.Sprintf("%s is on Docker's bridge %s, and network %s admits other Docker networks only if --allow-from names their addresses in place of private; "+
+		Rule: fmt.Sprintf("%s is on Docker's bridge %s, and network %s admits other Docker networks only by their addresses, not by `--allow-from private`; "+
 			"published ports are not affected", src, bridge, network),
 		Fix: fix,
 	}

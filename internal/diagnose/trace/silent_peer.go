@@ -62,11 +62,11 @@ func (s SilentPeer) verdict() verdict {
 				"a firewall on one of the nodes or between them drops the packets", s.Name, s.Calling)
 	case s.BehindNAT && s.TunnelDown:
 		return broken(cause.PeerUnreachable, cause.FixPeer(s.Name),
-			"node %s, which is behind a NAT, answers neither by its agent nor by the tunnel: "+
+			"node %s, which is behind a NAT, answers neither on its agent's port nor through the tunnel: "+
 				"the machine is off, its uplink is down, or a provider's firewall drops its packets", s.Name)
 	case s.BehindNAT && s.Alive:
 		return broken(cause.AgentDown, cause.FixPeerAgent(s.Name),
-			"the machine of node %s answers by the tunnel, its agent does not: it is stopped, "+
+			"the machine of node %s answers through the tunnel, but its agent does not: the agent is stopped, "+
 				"or a firewall keeps it from the servers' port; its containers keep their networks", s.Name).asWarning()
 	}
 	return s.agentDown()

@@ -67,7 +67,7 @@ func (e *recordEvaluator) suspendedOverride(name string) {
 
 func (e *recordEvaluator) unpinned(name string, target *zone.Target) {
 	if len(target.Running) == 0 && len(target.RecordKeys) == 0 && e.state.Overrides(name) {
-		const missing = "%s has no address for containers and clients, because no running container has the name %s; start that container, or %s"
+		const missing = "%s has no address for containers and laptops, because no running container has the name %s; start that container, or %s"
 		e.Notes = append(e.Notes, fmt.Sprintf(missing, name, e.state.Setting(ipam.SettingName+name), removal(name)))
 	}
 	// Without a network, the target may mean another owner in each network, and no client can confuse those.

@@ -13,7 +13,7 @@ func (z *Zone) explain(m Meaning, server string) Meaning {
 	switch m.Reason {
 	case ReasonAmbiguous:
 		m.Problem = fmt.Sprintf("%s has no address, because unrelated owners have it: %s", subject, z.listOwners(m.Claims))
-		m.Fix = "give replicas the same label stellar.io/service, and rename or remove other containers"
+		m.Fix = "if they are replicas, give them the same label stellar.io/service; otherwise rename all but one"
 		if record := z.recordFix(m, server); record != "" {
 			m.Fix = record + "; or " + m.Fix
 		}
