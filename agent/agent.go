@@ -208,6 +208,8 @@ type Endpoint struct {
 	Hostname       string
 	Service        string // the name that it shares with others, by label
 	ServiceByLabel bool   // Service comes from stellar.io/service, and not from compose
+	// ComposeService is set if that label has replaced the compose service of a Docker container, which is then an alias.
+	ComposeService string
 	Ready          uint16 // it is ready while this port of TCP takes connections; 0: always
 	ReadyPath      string // if set, the probe at the port Ready is an HTTP request for this path
 	HealthCheck    bool   // Docker runs a health check in it

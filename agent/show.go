@@ -39,6 +39,9 @@ func (rep *reporter) describe(rec *record) Endpoint {
 		e.MTU, e.Service = rec.config.MTU, rec.config.Service
 		e.Ready, e.ReadyPath = rec.config.Ready, rec.config.ReadyPath
 		e.ServiceByLabel = e.Service != "" && (rec.config.Project == "" || rep.c.shared.labels[labels.Service] == e.Service)
+		if docker := rep.c.shared.docker; e.ServiceByLabel && docker != nil && docker.Service != e.Service {
+			e.ComposeService = docker.Service
+		}
 		e.Reason = cmp.Or(e.Reason, rec.config.Warning)
 	}
 	if lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner); ok {

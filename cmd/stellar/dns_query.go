@@ -63,7 +63,7 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 		return err
 	}
 	if len(reply.Answer) == 0 && question.Question[0].Qtype == dns.TypeA {
-		if err := c.explainWithheld(ctx, cl, args[0]); err != nil {
+		if err := c.explainWithheld(ctx, cl, args[0], reply.Rcode); err != nil {
 			return err
 		}
 	}
@@ -147,7 +147,7 @@ func (c *dnsQuery) findAsker(ctx context.Context, cl *control.Client) error {
 
 // explainWithheld returns an error if a running container has the name, but the name is ambiguous, is kept by a stopped
 // container, or is in another namespace than the client. Otherwise it returns nil.
-func (c *dnsQuery) explainWithheld(ctx context.Context, cl *control.Client, typed string) (err error) {
+func (c *dnsQuery) explainWithheld(ctx context.Context, cl *control.Client, typed string, rcode int) (err error) {
 	name := strings.TrimSuffix(strings.TrimSuffix(dns.CanonicalName(typed), "."+zone.Domain), ".")
 	entries, _ := cl.Entries(ctx) // Without the entries, the caller reports only the empty answer.
 	for _, e := range entries {
@@ -157,6 +157,7 @@ func (c *dnsQuery) explainWithheld(ctx context.Context, cl *control.Client, type
 		}
 		namespace := cmp.Or(e.Namespace, ipam.DefaultNamespace)
 		switch isForeign := c.container != "" && namespace != c.asker.Namespace; {
+		case isForeign && rcode != dns.RcodeNameError: // The client's own namespace has the name too.
 		case isForeign:
 			err = api.Errorf(api.CodeNotFound, "no name %q for container %s: it exists only in the namespace %s", typed, c.container, namespace).
 				WithHint(fmt.Sprintf("on a control node, give it to all namespaces: `stellar dns set %s %s`", strings.TrimSuffix(listed, "."+zone.LastLabel(listed)), listed))

@@ -82,6 +82,7 @@ type Lease struct {
 	Connected      bool   // The container has the lease for a connected Docker network.
 	Service        string // If empty, a TCP probe applies to the container's own name, and an HTTP probe to no name.
 	ServiceByLabel bool   // Service comes from stellar.io/service, and not from compose.
+	ComposeService string // as in Endpoint
 	Port           uint16 // the TCP port to probe for readiness, or 0 for no probe
 	ProbePath      string // if set, the probe is an HTTP request for this path
 	// Health is Unhealthy for a paused replica of a service. Otherwise it is Docker's health status, if Service is set and
@@ -134,6 +135,7 @@ func (l *Lease) setLabels(e *Endpoint, node netip.Addr) {
 	l.Known, l.Names, l.Position, l.Connected = true, e.Names, e.Position, e.ConnectedNetwork != ""
 	l.Names.AAAA = l.Names.AAAA && e.IPv6Address.IsValid()
 	l.Service, l.ServiceByLabel, l.Port, l.ProbePath = e.Service, e.ServiceByLabel, e.Ready, e.ReadyPath
+	l.ComposeService = e.ComposeService
 	if e.Secondary { // The node's own address leads through the other interface too.
 		l.HostAddr = cmp.Or(e.HostAddress, node)
 	}

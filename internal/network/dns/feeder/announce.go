@@ -69,7 +69,7 @@ func (a *Announcer) propose(ctx context.Context, due []ipam.Command) error {
 
 // NamesOf returns the names of a lease as the replicated state is to have them.
 func NamesOf(l directory.Lease) ipam.LeaseNames {
-	return zone.Marks{Connected: l.Connected, ServiceByLabel: l.ServiceByLabel}.AddTo(l.Names)
+	return zone.Marks{Connected: l.Connected, ServiceByLabel: l.ServiceByLabel, ComposeService: l.ComposeService}.AddTo(l.Names)
 }
 
 func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {

@@ -129,7 +129,7 @@ func (s *Server) pointerInDocker(q dns.Question, r *control.Relay) (_ zone.Answe
 		return zone.Answer{}, false
 	}
 	header := dns.RR_Header{Name: q.Name, Rrtype: dns.TypePTR, Class: dns.ClassINET}
-	return zone.Answer{Ours: true, RRs: []dns.RR{&dns.PTR{Hdr: header, Ptr: h.Name + "." + network + "."}}}, true
+	return zone.Answer{Ours: true, RRs: []dns.RR{&dns.PTR{Hdr: header, Ptr: s.zone.ReverseName(h, r.Client) + "." + network + "."}}}, true
 }
 
 // answerBySearch answers a question for a name such as db.staging by appending zone.Domain, as if that domain were in

@@ -90,16 +90,7 @@ func (h *Host) hasAlias(name string) bool {
 			return true
 		}
 	}
-	return slices.Contains(h.Aliases, name) && !h.isComposeService(name)
-}
-
-// isComposeService reports whether a name is that of the container's compose service, although the label
-// stellar.io/service has replaced it in Services. Docker keeps the service as an alias, and only the container's name
-// PROJECT-SERVICE-N tells it from the user's aliases.
-func (h *Host) isComposeService(name string) bool {
-	service, _, _ := strings.CutLast(h.Name, "-")
-	service, inProject := strings.CutPrefix(service, h.Project)
-	return h.ServiceByLabel && h.Project != "" && inProject && strings.TrimPrefix(service, "-") == name
+	return slices.Contains(h.Aliases, name) && name != h.ComposeService
 }
 
 // PlacedServices lists the services, running or not, of the compose projects that span several machines. The outer key

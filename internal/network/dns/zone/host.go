@@ -48,7 +48,7 @@ func (h Host) Shareable() Host {
 // WellFormed reports whether the host's names and other strings are valid and short enough for the replicated state.
 func (h Host) WellFormed() bool {
 	names := slices.Concat(h.ownNames(), h.sharedNames())
-	texts := h.Owner + h.Project + h.CNINetwork
+	texts := h.Owner + h.Project + h.CNINetwork + h.ComposeService
 	if slices.ContainsFunc(names, func(name string) bool { return !ValidName(name) }) {
 		return false
 	}

@@ -155,10 +155,20 @@ func (z *Zone) recordInPlaceOf(full string, m Meaning) string {
 		return ""
 	}
 	isAmbiguous := m.Reason == ReasonAmbiguous && z.records[full] == nil
-	if z.existsFor(full, m) && !isAmbiguous {
+	keepsOwner := m.hasOwner() && z.choosesOwner(word)
+	if z.existsFor(full, m) && !isAmbiguous || keepsOwner {
 		return ""
 	}
 	return word + "." + Domain
+}
+
+// choosesOwner reports whether the record for all networks with a short name points to containers of that same name. It
+// serves only the clients for which the name has no owner, and never takes the place of a stopped one.
+func (z *Zone) choosesOwner(short string) bool {
+	return slices.ContainsFunc(z.records[short+"."+Domain], func(r Record) bool {
+		target, isContainer := parseTarget(r.Target, z.hasNetwork)
+		return isContainer && target.short == short
+	})
 }
 
 // existsFor is like exists, for the client to which a name has the meaning m. Other namespaces' names do not exist.
@@ -257,9 +267,26 @@ func (z *Zone) pointer(q dns.Question, a, client netip.Addr) Answer {
 	case !ok:
 		out.Code = dns.RcodeRefused
 	case q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY:
-		out.RRs = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: HostName(cmp.Or(h.Hostname, h.Name), h.Network)}}
+		out.RRs = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: HostName(z.reverseName(cmp.Or(h.Hostname, h.Name), &h, client), h.Network)}}
 	}
 	return out
+}
+
+// ReverseName returns the short name for a client's reverse lookup of a container. That is the container's name, unless the
+// name does not lead the client back there. A server that admits clients by name checks that.
+func (z *Zone) ReverseName(h Host, client netip.Addr) string {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	return z.reverseName(h.Name, &h, client)
+}
+
+func (z *Zone) reverseName(name string, h *Host, client netip.Addr) string {
+	v := z.viewOf(client)
+	v.namesNetwork = true
+	if !slices.Contains(z.meaningOf(HostName(name, h.Network), &v, new(claimBuffer)).Addrs(), h.Addr) {
+		return AddrLabel(h.Addr)
+	}
+	return name
 }
 
 // ReverseAddr reads 2.0.16.172.in-addr.arpa.

@@ -13,7 +13,7 @@ func TestMarksAreNoNames(t *testing.T) {
 	t.Parallel()
 	lease := ipam.Lease{Addr: netip.MustParseAddr("10.0.0.2"), Hostname: "web", Owner: ipam.Owner{ID: "1"}}
 	names := ipam.LeaseNames{Secondary: "shop-web-1", Project: "shop"}
-	for _, marks := range []Marks{{}, {Connected: true}, {ServiceByLabel: true}, {Connected: true, ServiceByLabel: true}} {
+	for _, marks := range []Marks{{}, {Connected: true}, {ServiceByLabel: true}, {Connected: true, ServiceByLabel: true, ComposeService: "db"}} {
 		want, _ := NewHost(lease, ipam.Service{}, names)
 		want.Marks = marks
 		got, _ := NewHost(lease, ipam.Service{}, marks.AddTo(names))

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/miekg/dns"
+
 	"stellar.io/stellar/ipam"
 )
 
@@ -20,7 +22,8 @@ func TestWhoSharesAName(t *testing.T) {
 	labelled := container{"db", label(ipam.LeaseNames{Primary: "db"})}
 	service := func(project string) container { return container{"db", ipam.LeaseNames{Project: project}} }
 	relabelled := func(project string) container {
-		return container{project + "-sql", label(ipam.LeaseNames{Primary: project + "-db-1", Aliases: "db", Project: project})}
+		marks := Marks{ServiceByLabel: true, ComposeService: "db"}
+		return container{project + "-sql", marks.AddTo(ipam.LeaseNames{Primary: project + "-pg", Aliases: "db", Project: project})}
 	}
 	for name, tt := range map[string]struct {
 		first, second container
@@ -61,6 +64,34 @@ func TestRecordAnswersForNameWithoutAddress(t *testing.T) {
 		wantAddrs(t, z, app, name, record)
 	}
 	wantAddrs(t, z, far, "db.", "172.20.0.4")
+}
+
+// TestRecordLeavesNameToStoppedOwner gives production's database to all namespaces, while staging's own is stopped.
+func TestRecordLeavesNameToStoppedOwner(t *testing.T) {
+	t.Parallel()
+	const other = "172.20.0.9"
+	for _, at := range []string{stagingDB, "172.20.1.5"} { // The second network has no running db.
+		app, own := hostIn("staging/app", stagingApp, "", ""), hostIn("staging/db", at, "", "")
+		app.Networks = []string{own.Network, "edge"}
+		z := zoneOfNetworks([]Host{app, hostIn("prod/db", prodDB, "", ""), hostIn("test/app", other, "", "")})
+		pin := ipam.NameOwner{Node: "alpha", Name: "db", Namespace: "prod"}
+		z.Apply(Update{Unattached: []Host{own}, Records: []Record{{Name: "db." + Domain, Target: "db.edge.", Pin: pin}}})
+		for _, name := range []string{"db.", HostName("db", own.Network), "db." + Domain} {
+			wantAddrs(t, z, stagingApp, name, "")
+		}
+		wantAddrs(t, z, other, "db."+Domain, prodDB)
+	}
+}
+
+// TestReverseNameLeadsBack looks up the addresses of two namesakes, as a server on the machine of one of them does.
+func TestReverseNameLeadsBack(t *testing.T) {
+	t.Parallel()
+	const server, near, far = "172.20.0.2", "172.20.0.3", "172.20.0.4"
+	z := zoneOfNetworks([]Host{hostIn("default/pg", server, "", ""), hostIn("default/app", near, "", ""), onNode(nodeB, hostIn("default/app", far, "", ""))})
+	wantResolved(t, z, server, dns.TypePTR, map[string]string{
+		"3.0.20.172.in-addr.arpa": HostName("app", "edge"), "4.0.20.172.in-addr.arpa": HostName("172-20-0-4", "edge"),
+	})
+	wantAddrs(t, z, server, HostName("172-20-0-4", "edge"), far)
 }
 
 func TestMeaningAllocatesNothing(t *testing.T) {

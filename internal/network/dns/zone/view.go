@@ -97,6 +97,13 @@ func (z *Zone) expand(full string, v view) string {
 		}
 	}
 	if z.isTaken(rest) && !z.hidden(name, v.source) {
+		if !z.choosesOwner(rest) {
+			return full
+		}
+		// A resolver gets here after an empty answer in the first search domain, as for a stopped container.
+		if found := z.search(rest, v); z.meaningOf(found, &v, new(claimBuffer)).hasOwner() {
+			return prefix + found
+		}
 		return full
 	}
 	if target, linked := v.host.Links[rest]; linked {
