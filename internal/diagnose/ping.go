@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"syscall"
@@ -80,7 +79,10 @@ func (b *Backend) findPingEnds(ctx context.Context, p *parts, r api.PingRequest)
 	if err != nil {
 		return from, to, err
 	}
-	return from, to, cmp.Or(b.requireIPv6(ctx, p, from), b.requireIPv6(ctx, p, to))
+	if err := b.requireIPv6(ctx, p, from); err != nil {
+		return from, to, err
+	}
+	return from, to, b.requireIPv6(ctx, p, to)
 }
 
 // pingFrom has another node send the requests.
