@@ -51,7 +51,7 @@ var required = map[string][]string{
 	"github.com/containerd/typeurl/v2":     {"events"},
 	"github.com/hashicorp/raft":            {"raftstore"},
 	"github.com/hashicorp/raft-boltdb/v2":  {"raftstore"},
-	"github.com/vishvananda/netlink":       {"internal/diagnose/check", "netsetup", "routes", "routes/tunnel"},
+	"github.com/vishvananda/netlink":       {"internal/diagnose/host", "netsetup", "routes", "routes/tunnel"},
 	"github.com/vishvananda/netns":         {"internal/linux/nsx", "netsetup", "routes"},
 }
 
