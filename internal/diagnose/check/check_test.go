@@ -171,6 +171,16 @@ func TestJudge(t *testing.T) {
 		{"all but some ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,9000:9700 -j ACCEPT\nCOMMIT\n"), nil},
 		{"all but other ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,80 -j ACCEPT\nCOMMIT\n"), []string{cause.PortFiltered}},
 		{"masquerade", func(f *Facts) { f.Filters = firewall.Ruleset{} }, []string{cause.Masquerade}},
+		{"masquerade, and another program's rule for marked packets", func(f *Facts) {
+			f.Filters = firewall.ParseIptables("iptables-nft", "*nat\n:POSTROUTING ACCEPT [0:0]\n-A POSTROUTING -m mark --mark 0x4000 -j MASQUERADE\nCOMMIT\n")
+		}, []string{cause.Masquerade}},
+		{"a tc program on a container's host interface", tcFilter("vethx", false), []string{cause.TCDrop}},
+		{"a rule diverts the subnet of a single node", func(f *Facts) {
+			f.Peers, f.Routes = nil, nil
+			onHost(f).AddLink("vpn0", "tuntap", macX)
+			onHost(f).AddRoute("0.0.0.0/0 dev vpn0 table 52")
+			onHost(f).AddRule(5270, 52)
+		}, []string{cause.RouteRule}},
 		{"masquerade is not wanted", func(f *Facts) { f.Filters, f.Masquerade = firewall.Ruleset{}, false }, nil},
 		{"filters are not known", func(f *Facts) {
 			f.Filters, f.FiltersRead = firewall.Ruleset{Doubts: []string{"nft is not installed"}}, false

@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/inuse"
@@ -58,7 +60,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.doubt("containers' neighbours", c.residents(ctx))
 	c.doubt("inside containers", c.containers(ctx))
 	c.uplinks()
-	f.PathFindings = f.forwardingFindings()
+	c.doubt("paths", c.forwardedPaths())
 	c.sysctls()
 	c.doubt("addresses of other nodes", c.peerSources(ctx))
 	c.sourceRouting()
@@ -112,6 +114,21 @@ func (c *collector) look(ctx context.Context) error {
 	}
 	return nil
 }
+
+// forwardedPaths fills in PathFindings.
+func (c *collector) forwardedPaths() error {
+	c.f.PathFindings = c.f.forwardingFindings()
+	if !slices.ContainsFunc(c.f.PathFindings, needsSecondLook) {
+		return nil
+	}
+	err := c.refresh()
+	c.f.PathFindings = c.f.forwardingFindings()
+	return err
+}
+
+// needsSecondLook reports whether a finding can result from a container that has ended since the snapshot was taken.
+// The kernel then rejects its packets as a policy rule would.
+func needsSecondLook(f api.CheckFinding) bool { return f.Code == cause.RouteRule }
 
 // refresh takes the host's snapshots and lists anew.
 func (c *collector) refresh() error {

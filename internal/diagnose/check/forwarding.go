@@ -153,7 +153,7 @@ func (f *Facts) between(from, to sender) trace.Facts {
 	return path
 }
 
-// toGateway returns a path without a remote end. Its only hop is the forwarding of the sender's gateway interface.
+// toGateway returns a path without a remote end. It covers the sender's gateway interface, and the route back.
 func toGateway(s sender) trace.Facts {
 	s.Remote, s.SameNode = api.TraceEnd{}, true
 	return s.Facts

@@ -40,7 +40,9 @@ func (c *collector) ipv6(ctx context.Context) (err error) {
 		var routesErr error
 		v.Routes, routesErr = routes.LookIPv6(-1, c.g.Wants)
 		v.PathFindings = c.f.ipv6Findings()
-		if c.f.AgentDown != "" || attempt == guardLooks || !slices.ContainsFunc(v.PathFindings, isRepairedByAgent) {
+		awaitsRepair := c.f.AgentDown == "" && attempt < guardLooks && slices.ContainsFunc(v.PathFindings, isRepairedByAgent)
+		mayBeOutdated := attempt == 1 && slices.ContainsFunc(v.PathFindings, needsSecondLook)
+		if !awaitsRepair && !mayBeOutdated {
 			err = errors.Join(err, routesErr)
 			break
 		}

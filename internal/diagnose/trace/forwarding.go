@@ -46,6 +46,7 @@ func ForwardingFindings(samples []Facts) []api.CheckFinding {
 		p.forwarding(f.gatewayDev())
 		switch {
 		case !f.Remote.Address.IsValid():
+			p.sampleFromHost()
 		case f.Switched:
 			p.bridgeFilterOut()
 		case f.Client != nil:
@@ -59,6 +60,19 @@ func ForwardingFindings(samples []Facts) []api.CheckFinding {
 			p.sampleToOutside()
 		}
 	})
+}
+
+// sampleFromHost evaluates the policy rules for the host's own packets to the container. Other faults of that route
+// have their own findings.
+func (p *path) sampleFromHost() {
+	f := p.f
+	r := f.Host.RouteTo(f.Local.Address)
+	if r.Usable() && r.Dev == f.gatewayDev() {
+		return
+	}
+	if v := p.wrongRouteToContainer(r, f.gatewayDev(), f.Local); v.code == cause.RouteRule {
+		p.add(whatHostRoute, f.Node, v)
+	}
 }
 
 // sampleToPeer evaluates a connection to a container of another node, and one from that container.

@@ -6,6 +6,9 @@ import "stellar.io/stellar/internal/base/cause"
 func (p *path) hostLink() {
 	f, dev := p.f, p.f.HostIfname
 	v := worst(f.hostLinkState(), tc(f.Host, dev, "ingress"), tc(f.Host, dev, "egress")).about(f.Local.String())
+	if v.code == cause.TCDrop && !v.isBroken() { // Only Stellar should configure this interface.
+		v = v.asWarning()
+	}
 	netdev := p.firewall(f.Host.Filters, p.outgoing(dev, dev), hooksOf("netdev", "ingress", "egress"), cause.IngressDrop)
 	p.add(whatHostEnd, dev, worst(v, netdev))
 }

@@ -62,7 +62,7 @@ func (f *Facts) sourceOutsideCluster(rewrite firewall.Rewrite) verdict {
 		return unknown("%s", f.Host.Filters.Doubts[0])
 	case f.leavesByPlainBridge():
 		return f.dockerRulesMissing("NAT", "the bridge "+f.BridgeName, offline)
-	case rewrite.Where != "":
+	case rewrite.Where != "" && (!f.Masquerade || f.hasOwnMasqueradeRule()):
 		return warning(cause.Masquerade, "", "may be masqueraded: %s: %s", rewrite.Where, rewrite.Rule)
 	case !f.Masquerade:
 		return fine("unchanged: masquerade is off in the configuration")
@@ -71,8 +71,23 @@ func (f *Facts) sourceOutsideCluster(rewrite firewall.Rewrite) verdict {
 	if f.IPv6 {
 		table = "ip6 " + layout.Table
 	}
-	return broken(cause.Masquerade, cause.FixRestart(), "the masquerade rule is missing from nftables table %s: "+
-		"containers reach nothing outside the cluster", table).about("ip " + layout.Table)
+	v := broken(cause.Masquerade, cause.FixRestart(), "the masquerade rule is missing from nftables table %s: "+
+		"containers reach nothing outside the cluster", table)
+	if rewrite.Where != "" {
+		v.state, v.detail = api.TraceWarn, v.detail+", unless a rule of "+rewrite.Where+" applies"
+	}
+	return v.about("ip " + layout.Table)
+}
+
+func (f *Facts) hasOwnMasqueradeRule() bool {
+	otherFamily := "ip6"
+	if f.IPv6 {
+		otherFamily = "ip"
+	}
+	return slices.ContainsFunc(f.Host.Filters.Chains, func(c *firewall.Chain) bool {
+		isOwn := c.Family != otherFamily && layout.IsOwn(c.Table) && c.Name == layout.Postrouting
+		return isOwn && slices.ContainsFunc(c.Rules, firewall.Rule.Masquerades)
+	})
 }
 
 // offline is the effect of a missing NAT rule on a Docker network.

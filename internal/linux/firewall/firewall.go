@@ -136,6 +136,9 @@ type Rule struct {
 	verdict verdict
 }
 
+// Masquerades reports whether the rule's action is "masquerade".
+func (r Rule) Masquerades() bool { return r.verdict.kind == "masquerade" }
+
 // verdict of a rule.
 type verdict struct {
 	kind   string // accept, drop, reject, return, jump, goto, masquerade, snat, dnat, redirect, "": goes on
