@@ -7,6 +7,7 @@ for project in diary mail post; do
   stellar service forget "$project" --yes || true # The machine may have no record of the project.
 done
 docker volume prune -af
+rm -f compose.override.yaml # `stellar compose` writes it for a split project.
 for network in $(docker network ls -f type=custom --format '{{.Name}}' | grep -vxE 'edge|office'); do
   stellar docker disconnect "$network" --yes || true # The network may not be connected.
   docker ps -qf network="$network" | xargs -rn1 docker network disconnect "$network"
