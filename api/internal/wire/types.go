@@ -120,7 +120,7 @@ func decodeCheckState(m stellarv1.CheckState) api.CheckState {
 	return api.Err
 }
 
-func encodeCaveat(c api.Caveat) *stellarv1.Caveat              { return fromCaveat(nilIfZero(c)) }
+func encodeCaveat(c api.Caveat) *stellarv1.Caveat             { return fromCaveat(nilIfZero(c)) }
 func encodePortTarget(t ipam.NameOwner) *stellarv1.PortTarget { return fromPortTarget(nilIfZero(t)) }
 
 func nilIfZero[T comparable](v T) *T {
