@@ -65,18 +65,23 @@ type nameModel struct {
 	removed    []*modelContainer // within RemovalGrace
 }
 
-// want returns the containers to which a name leads, and whether the client's project or machine has the name.
-func (m *nameModel) want(from *modelContainer, name string) (addrs []netip.Addr, isNear bool) {
-	where := func(list []*modelContainer, keep func(*modelContainer) bool) []*modelContainer {
-		return slices.DeleteFunc(slices.Clone(list), func(c *modelContainer) bool { return !keep(c) })
-	}
-	isAlive := func(c *modelContainer) bool { return !m.isDead || c.node != nodeC || from.node == nodeC }
+func where(list []*modelContainer, keep func(*modelContainer) bool) []*modelContainer {
+	return slices.DeleteFunc(slices.Clone(list), func(c *modelContainer) bool { return !keep(c) })
+}
+
+func (m *nameModel) isAliveFor(from, c *modelContainer) bool {
+	return !m.isDead || c.node != nodeC || from.node == nodeC
+}
+
+// meant returns the running containers that a name means, also those on a dead machine. isNear is true if the client's
+// project or machine has the name.
+func (m *nameModel) meant(from *modelContainer, name string) (meant []*modelContainer, isNear bool) {
 	all := where(m.containers, func(c *modelContainer) bool { return c.has(name) && c.space() == from.space() })
 	var nearest []*modelContainer
 	for distance, counts := range []func(*modelContainer) bool{
 		func(c *modelContainer) bool { return from.project != "" && c.group() == from.group() },
 		func(c *modelContainer) bool { return c.node == from.node },
-		func(c *modelContainer) bool { return !c.stopped && isAlive(c) },
+		func(c *modelContainer) bool { return !c.stopped && m.isAliveFor(from, c) },
 		func(c *modelContainer) bool { return !c.stopped },
 	} {
 		if len(nearest) == 0 {
@@ -90,14 +95,19 @@ func (m *nameModel) want(from *modelContainer, name string) (addrs []netip.Addr,
 	if len(groups) > 1 && slices.ContainsFunc(nearest, func(c *modelContainer) bool { return c.alias != name }) {
 		return nil, isNear
 	}
-	answer := where(all, func(c *modelContainer) bool { return !c.stopped && groups[c.group()] })
-	if slices.ContainsFunc(answer, isAlive) {
-		answer = where(answer, isAlive)
+	return where(all, func(c *modelContainer) bool { return !c.stopped && groups[c.group()] }), isNear
+}
+
+// want returns the answer to a query. It has containers of a dead machine only if the name means no others.
+func (m *nameModel) want(from *modelContainer, name string) (addrs []netip.Addr) {
+	answer, _ := m.meant(from, name)
+	if alive := where(answer, func(c *modelContainer) bool { return m.isAliveFor(from, c) }); len(alive) > 0 {
+		answer = alive
 	}
 	for _, c := range answer {
 		addrs = append(addrs, c.addr)
 	}
-	return addrs, isNear
+	return addrs
 }
 
 func (m *nameModel) ask(from *modelContainer, name string) (addrs []netip.Addr) {
@@ -116,7 +126,7 @@ func (m *nameModel) check(t *rapid.T) {
 	}
 	for _, from := range m.containers {
 		for _, name := range modelNames {
-			want, _ := m.want(from, name)
+			want := m.want(from, name)
 			for _, asked := range []string{name + ".", HostName(name, "default")} {
 				if got := m.ask(from, asked); !from.stopped && !slices.Equal(got, want) && !m.isKept(from, name, got) {
 					t.Fatalf("%+v asks for %s: got %v, want %v", *from, asked, got, want)
@@ -211,9 +221,9 @@ func (m *nameModel) recreate(t *rapid.T, c *modelContainer) {
 	before := map[query][]netip.Addr{}
 	for _, from := range m.containers {
 		for _, name := range modelNames {
-			want, isNear := m.want(from, name)
-			if isNear && from != c && !from.stopped && from.node == c.node && slices.Contains(want, c.addr) {
-				before[query{from, name}] = m.groupAddrs(want)
+			meant, isNear := m.meant(from, name)
+			if isNear && from != c && !from.stopped && from.node == c.node && slices.Contains(meant, c) {
+				before[query{from, name}] = m.groupAddrs(meant)
 			}
 		}
 	}
@@ -229,9 +239,9 @@ func (m *nameModel) recreate(t *rapid.T, c *modelContainer) {
 }
 
 // groupAddrs returns the addresses of all containers that are in a group with one of the given ones.
-func (m *nameModel) groupAddrs(addrs []netip.Addr) (all []netip.Addr) {
+func (m *nameModel) groupAddrs(members []*modelContainer) (all []netip.Addr) {
 	for _, c := range m.containers {
-		if slices.ContainsFunc(m.containers, func(o *modelContainer) bool { return slices.Contains(addrs, o.addr) && o.group() == c.group() }) {
+		if slices.ContainsFunc(members, func(o *modelContainer) bool { return o.group() == c.group() }) {
 			all = append(all, c.addr)
 		}
 	}
