@@ -73,7 +73,7 @@ func (p *parts) openVerifiedNamespace(ctx context.Context, ref api.EndpointRef) 
 			WithHint("`stellar endpoint repair " + ref.String() + "` restores it")
 	}
 	if err != nil {
-		ns.Close()
+		_ = ns.Close() // The descriptor was only read.
 		return nil, err
 	}
 	return ns, nil

@@ -123,7 +123,7 @@ func failure(err error) Result {
 	switch {
 	case !isSyscall:
 		return Result{Outcome: NotSent, Err: err}
-	case call.Err == syscall.ECONNREFUSED, call.Err == syscall.ECONNRESET:
+	case errors.Is(call.Err, syscall.ECONNREFUSED), errors.Is(call.Err, syscall.ECONNRESET):
 		return Result{Outcome: Refused, Err: call.Err}
 	case call.Syscall == "socket", call.Syscall == "bind":
 		return Result{Outcome: NotSent, Err: call.Err}
