@@ -73,7 +73,8 @@ func (b *brokenCluster) doByHand(t *testing.T, scripts []broken.Script) {
 }
 
 // proves runs the fix that the commands have printed, and those of the set-up's further causes. The fix is zero if it is
-// prose. Then the user's traffic must pass, the commands must find nothing, and nothing else may have opened. All that must still hold later; see lasts.
+// prose. Then the user's traffic must pass, the commands must find nothing, and nothing else may have opened.
+// All that must still hold later; see lasts.
 func (b *brokenCluster) proves(t *testing.T, s broken.Setup, commands []string, fix broken.Fix) {
 	t.Helper()
 	if !s.Passes {

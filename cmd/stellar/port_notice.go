@@ -17,7 +17,7 @@ import (
 // announcePort says what a forwarded port will make public, before the port is added. It then asks for consent if a new
 // or changed port leads to a proxy, or if that is unknown. An error means that the port must not be added.
 //
-// If another target has replaced that of a stored port, announcePort asks whether to pin the port to it, and sets spec.Pin.
+// If a stored port's target has a successor, announcePort asks whether to pin the port to the successor, and sets spec.Pin.
 //
 // changes is false for a dry run, and for a port that exists already with the same settings.
 func (a *app) announcePort(ctx context.Context, cl *client.Client, spec *api.PortForwardSpec, stderr io.Writer) (changes bool, err error) {
@@ -67,10 +67,13 @@ func planPort(ctx context.Context, cl *client.Client, spec api.PortForwardSpec) 
 // pinToSuccessor changes spec and its plan if exactly one other target of the port's name runs where the pinned target ran:
 // on its node, and in its network. A namesake elsewhere needs --pin, so that --yes in a script cannot make it public.
 func pinToSuccessor(ctx context.Context, cl *client.Client, spec *api.PortForwardSpec, planned *api.PortForward) bool {
+	if planned.Pin.Node == "" {
+		return false
+	}
 	moved := *spec
 	moved.Network, moved.Pin = planned.Network, planned.Pin.Node
 	successor, err := planPort(ctx, cl, moved)
-	if moved.Pin == "" || err != nil || successor.Container == "" || successor.Pin.IsSame(planned.Pin) {
+	if err != nil || successor.Container == "" || successor.Pin.IsSame(planned.Pin) {
 		return false
 	}
 	moved.Pin += "/" + successor.Container // The user confirms this container, and no later one.

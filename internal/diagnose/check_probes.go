@@ -93,8 +93,9 @@ func (m *probeMesh) addPeers(ctx context.Context, peers []check.Peer) (nodes []a
 		var member ipam.Node
 		var isMember bool
 		m.p.View(func(s *ipam.State) { member, isMember = s.NodeByName(peer.Name) })
+		holdsSubnet := isMember && !member.Removed && peer.Subnet.IsValid()
 		switch {
-		case !isMember || member.Removed || peer.Silent != "" || !peer.Subnet.IsValid():
+		case !holdsSubnet || peer.Silent != "":
 		case !peer.Asked:
 			m.unsent = append(m.unsent, check.Unsent{Peer: peer.Name, Reason: "it or this node has no address"})
 		default:

@@ -41,7 +41,8 @@ func (t nameTable) find(typed string) (entry, error) {
 func (t nameTable) findWithServices(typed string) (entry, error) {
 	found, err := t.find(typed)
 	involvesCompose := found.project != "" || t.source.project != ""
-	if err == nil && (isAddress(typed) || !found.isContainer() || !involvesCompose) {
+	mayBeService := involvesCompose && found.isContainer() && !isAddress(typed)
+	if err == nil && !mayBeService {
 		return found, nil
 	}
 	named := filter(t.services(), func(s api.ServiceInstance) bool { return namesService(typed, s) })
@@ -183,7 +184,7 @@ func (t nameTable) nearest(candidates []entry) []entry {
 	)
 }
 
-// networks returns the networks of a container's matching endpoints, or those of a service.
+// networks returns the networks of a container's matching endpoints, or a service's networks.
 func (e entry) networks() (networks []string) {
 	if e.service != nil {
 		return e.service.Networks

@@ -25,7 +25,8 @@ func (c *collector) containers(ctx context.Context) error {
 		found := c.f.ContainerFindings
 		failed := slices.ContainsFunc(found, isError)
 		awaitsRepair := c.f.AgentDown == "" && slices.ContainsFunc(found, isRepairedByAgent)
-		if !failed || attempt == guardLooks || attempt > 1 && !awaitsRepair {
+		mayClear := attempt == 1 || awaitsRepair
+		if !failed || !mayClear || attempt == guardLooks {
 			return err
 		}
 		if !chans.Sleep(ctx, settle) {

@@ -65,7 +65,7 @@ func (f *Facts) hasIPv6Uplink() bool {
 }
 
 func isRepairedByAgent(f api.CheckFinding) bool {
-	return f.Code == cause.Forwarding || f.Code == cause.HostRoute || f.Code == cause.RouteMissing || f.Code == cause.Neighbour
+	return slices.Contains([]string{cause.Forwarding, cause.HostRoute, cause.RouteMissing, cause.Neighbour}, f.Code)
 }
 
 // listeners6 finds the published ports that IPv6 clients can reach, but whose programs listen only on IPv4.

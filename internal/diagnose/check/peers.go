@@ -42,7 +42,8 @@ func (j *judgement) peers() {
 func (f *Facts) nextHop(p Peer) trace.NextHop {
 	n := trace.NextHop{Node: p.Name, Addr: p.Address.Addr(), MACs: p.MACs, Silent: p.Asked && p.Silent != ""}
 	i := slices.IndexFunc(f.Routes, func(r routes.Status) bool {
-		return r.Node == p.Name && r.Gateway == n.Addr && r.Device != "" && r.Path != routes.Router
+		isDirect := r.Gateway == n.Addr && r.Device != "" && r.Path != routes.Router
+		return r.Node == p.Name && isDirect
 	})
 	if answers, asked := f.Answers[n.Addr]; asked && i >= 0 {
 		n.Dev, n.Answers, n.Asked = f.Routes[i].Device, answers, true
@@ -58,8 +59,8 @@ func first(list []string) string {
 	return list[0]
 }
 
-// clocks compares this node's clock with those of the peers that answered. The one
-// that differs from most others is wrong.
+// clocks compares this node's clock with the clocks of the peers that answered. A clock that differs from most others is
+// wrong.
 func (j *judgement) clocks() {
 	var differ, agree []Peer
 	for _, p := range j.f.Peers {

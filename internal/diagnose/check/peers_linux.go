@@ -68,7 +68,8 @@ func (c *collector) residents(ctx context.Context) error {
 		l, ok := c.f.Link(e.HostIfname)
 		entry := c.f.Neighbour(e.HostIfname, e.Addr)
 		suspect := entry.Permanent && entry.MAC != netsetup.MACFor(e.Addr).String()
-		if !suspect || !ok || !l.Running() || asked == residentsMost {
+		canAnswer := ok && l.Running()
+		if !suspect || !canAnswer || asked == residentsMost {
 			continue
 		}
 		asked++

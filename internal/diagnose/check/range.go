@@ -84,7 +84,8 @@ func (f Facts) appliesToAllPackets(route nlx.TableRoute) bool {
 		return route.Table == unix.RT_TABLE_MAIN
 	}
 	return slices.ContainsFunc(f.Rules, func(r nlx.PolicyRule) bool {
-		return r.Always && r.Lookup && r.Table == route.Table && route.Dst.Bits() >= r.MinBits
+		selectsTable := r.Always && r.Lookup && r.Table == route.Table
+		return selectsTable && route.Dst.Bits() >= r.MinBits
 	})
 }
 

@@ -16,7 +16,7 @@ import (
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
-// uplinks reports an uplink that is down, or whose MTU is below that of containers.
+// uplinks reports an uplink that is down, or whose MTU is below the containers' MTU.
 func (j *judgement) uplinks() {
 	f := &j.f
 	byDefault, _ := f.DefaultLink()

@@ -144,7 +144,8 @@ func (s *Snapshot) LinkWith(addr netip.Addr) string {
 func (s *Snapshot) GlobalAddress(devs []string) (netip.Addr, string) {
 	for _, a := range s.Addrs {
 		addr, dev := a.Prefix.Addr(), s.LinkName(a.Index)
-		if addr.IsGlobalUnicast() && !addr.IsPrivate() && (devs == nil || slices.Contains(devs, dev)) {
+		isPublic := addr.IsGlobalUnicast() && !addr.IsPrivate()
+		if isPublic && (devs == nil || slices.Contains(devs, dev)) {
 			return addr, dev
 		}
 	}
@@ -182,7 +183,7 @@ func (s *Snapshot) BridgePort(bridge, mac string) string {
 	return s.LinkName(s.indexed().ports[fdbKey{l.Index, mac}])
 }
 
-// Defaults returns the default routes of the main table, those with the lowest metric first.
+// Defaults returns the default routes of the main table, sorted by metric.
 func (s *Snapshot) Defaults() (out []nlx.TableRoute) {
 	for _, r := range s.Tables {
 		if r.Table == unix.RT_TABLE_MAIN && r.Default() {

@@ -20,7 +20,7 @@ const arpLinger = 40 * time.Millisecond
 // address, which may be a target. The error is errors.ErrUnsupported if the uplink is not Ethernet.
 //
 // subnets has the subnet of each target that is a node. If all answers for a node also come for the gateway in its
-// subnet, they are interfaces of that one machine, and only the first is returned.
+// subnet, the answers come from that node's own interfaces, and only the first is returned.
 func WhoHas(
 	ctx context.Context, s *host.Snapshot, dev string, own netip.Addr, targets []netip.Addr, subnets map[netip.Addr]netip.Prefix,
 ) (map[netip.Addr][]string, error) {

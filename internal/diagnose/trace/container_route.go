@@ -37,6 +37,7 @@ func (f *Facts) wrongInterface(r host.Route) verdict {
 	dst := f.Remote.Address
 	bySibling := slices.Contains(f.Endpoint.Siblings, r.Dev)
 	isMissing := r.Err != nil || bySibling
+	lacksSourceRule := f.Secondary && !f.Container.HasSourceRule(f.Local.Address)
 	containsDst := func(subnet netip.Prefix) bool { return subnet.Contains(dst) }
 	switch {
 	case isMissing && !f.ContainerLink().Up():
@@ -49,7 +50,7 @@ func (f *Facts) wrongInterface(r host.Route) verdict {
 		return unknown("no route to %s by %s: it is outside the container's networks", dst, f.Ifname)
 	case r.Err != nil:
 		return broken(cause.ContainerRoute, f.repair(), "%s has no route to %s: %v", f.Local, f.destination(), r.Err)
-	case f.Bound && (bySibling || f.Secondary && !f.Container.HasSourceRule(f.Local.Address)):
+	case f.Bound && (bySibling || lacksSourceRule):
 		return broken(cause.ContainerRoute, f.repair(),
 			"%s lacks the source rule for %s or its route: packets from that address leave by %s instead of %s",
 			f.Local, f.Local.Address, r.Dev, f.Ifname)
@@ -76,9 +77,11 @@ func (f *Facts) destination() string {
 // containerGateway evaluates the next hop of a route by the container's interface.
 func (f *Facts) containerGateway(r host.Route) verdict {
 	dst := f.Remote.Address
-	isBehindGateway := f.Routed || f.Network.Contains(dst) && (f.IPv6 || !f.Subnet.Contains(dst))
-	isDockers := f.Lease.IsValid()
-	if !isBehindGateway || isDockers || r.Type != unix.RTN_UNICAST || r.NextHop(dst) == f.Gateway {
+	isOnLink := !f.IPv6 && f.Subnet.Contains(dst)
+	isBehindGateway := f.Routed || f.Network.Contains(dst) && !isOnLink
+	isDockerInterface := f.Lease.IsValid()
+	needsGateway := isBehindGateway && !isDockerInterface && r.Type == unix.RTN_UNICAST
+	if !needsGateway || r.NextHop(dst) == f.Gateway {
 		return fine("%s", r)
 	}
 	fix := f.repair()

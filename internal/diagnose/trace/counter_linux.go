@@ -26,7 +26,7 @@ func Counters(f *Facts) []api.TraceCounter {
 			return
 		}
 		n := api.TraceCounter{Name: name, Leave: l.Statistics.RxPackets, Enter: l.Statistics.TxPackets}
-		if !towards { // what leaves is what this interface sends
+		if !towards { // This interface transmits the packets that Local sends.
 			n.Leave, n.Enter = n.Enter, n.Leave
 		}
 		out = append(out, n)

@@ -23,14 +23,14 @@ type Facts struct {
 	IPv6          bool // see UseIPv6
 	// RemoteName is set if Remote is a sample address that stands for more, such as "network back".
 	RemoteName string
-	// Port is the server's TCP port, or 0 if the path is that of all traffic.
+	// Port is the server's TCP port, or 0 for a trace of all traffic.
 	Port      uint16
 	Answering bool // Local is the server
 	SameNode  bool // Remote is on this node too
 	Switched  bool // both ends are containers, with only a bridge between them
 	FastPath  bool // TCP and UDP between the ends take this node's fast path
 
-	// The configuration of this node. Network, Subnet, Gateway, Routed and BridgeName are those of Local.
+	// The configuration of this node. Network, Subnet, Gateway, Routed and BridgeName describe Local's network.
 	Network, Subnet netip.Prefix
 	Gateway         netip.Addr
 	Routed          bool // there is no bridge, and each container has its own route

@@ -260,6 +260,7 @@ func (p *path) reversePathState(dev string) verdict {
 		return r.Usable() && r.Dev == f.gatewayDev()
 	}
 	arriving, own := f.Host.RouteFrom(dev, f.Remote.Address, f.Local.Address), f.Host.RouteTo(f.Local.Address)
+	isRoutedByVeth := toContainer && f.Routed
 	switch {
 	case dev == "":
 		return unknown("the incoming interface is unknown")
@@ -269,7 +270,7 @@ func (p *path) reversePathState(dev string) verdict {
 		return unknown("IP forwarding is off on %s", dev)
 	case !f.link(dev).Running():
 		return unknown("%s is down", dev)
-	case !isRight(own) && toContainer && f.Routed && isDown(f.link(f.HostIfname)):
+	case !isRight(own) && isRoutedByVeth && isDown(f.link(f.HostIfname)):
 		return unknown("%s is down", f.HostIfname)
 	case !isRight(own):
 		return p.wrongRouteToContainer(own, f.gatewayDev(), f.Local)

@@ -58,7 +58,7 @@ func (p *path) hostNeighbour() {
 	case isWrong && n.Permanent:
 		v = broken(cause.Neighbour, fix, "the host's static neighbour entry for %s of %s is %s, but the container has %s",
 			addr, f.Local, n.MAC, f.MAC)
-	case isWrong: // The entry may be that of the address's previous container.
+	case isWrong: // The address's previous container may have left the entry.
 		v = broken(cause.AddressDuplicate, fix, "%s answers for %s on %s, but the container has %s",
 			n.MAC, addr, dev, f.MAC).traceOnly()
 	case f.IPv6 && !n.Permanent: // The source filter drops neighbour discovery.

@@ -154,7 +154,7 @@ func (p *path) toContainer() {
 }
 
 // arrive adds the hops for packets from another machine. They arrive on the interface whose MAC address the other side
-// uses. If those hops are broken and another interface has this node's address, a fault of that one comes first.
+// uses. If those hops are broken and another interface has this node's address, that interface's fault comes first.
 func (p *path) arrive() {
 	f := p.f
 	arrival, own := f.arrival(), f.link(f.Host.LinkWith(f.HostIP))

@@ -53,9 +53,9 @@ type verdict struct {
 	code   string
 	detail string
 	fix    cause.Fix
-	// severity is that of check's finding, or empty if check omits the verdict.
+	// severity goes into check's finding. It is empty if check omits the verdict.
 	severity string
-	// subject is that of check's finding, if it differs from the hop's subject.
+	// subject replaces the hop's subject in check's finding, unless it is empty.
 	subject string
 	// drop is set if a firewall rule is the cause.
 	drop *drop

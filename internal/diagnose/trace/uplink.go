@@ -43,7 +43,7 @@ func uplinkState(l nlx.Link) verdict {
 	return fine("up, mtu %d", l.MTU)
 }
 
-// uplinkMTU compares the MTU of containers with that of an uplink. Only the default route's interface counts; see
+// uplinkMTU compares the containers' MTU with an uplink's MTU. Only the default route's interface counts; see
 // host.Snapshot.DefaultLink.
 func (f *Facts) uplinkMTU(l nlx.Link, containerMTU int) verdict {
 	if containerMTU <= l.MTU {
