@@ -30,7 +30,7 @@ var targets = []target{
 	{"all four measures in a connected network / Swarm", connectedToSwarm.on(filteredHosts).all(), Limit{Floor: 0.7}},
 	{"TCP throughput in a managed network / Swarm", managedToSwarm.on(filteredHosts).sources(dockerStream), Limit{Floor: 0.75}},
 	{"small packets, requests and new connections in a managed network / Swarm",
-		managedToSwarm.on(filteredHosts).sources(dockerPackets, dockerRequests, dockerConnections), Limit{Floor: 0.6}},
+		managedToSwarm.on(filteredHosts).sources(dockerPackets, dockerRequests, dockerConnections), Limit{Floor: 0.6, Goal: 1}},
 	// Without br_netfilter, the overlay's bridge passes no packet to netfilter, so Swarm is a faster baseline.
 	{"without `br_netfilter`: all four measures in a connected network / Swarm", connectedToSwarm.on(unfilteredHosts).all(), Limit{Floor: 0.5}},
 	{"without `br_netfilter`: all four measures in a managed network / Swarm", managedToSwarm.on(unfilteredHosts).all(), Limit{Floor: 0.5}},
@@ -40,8 +40,8 @@ var targets = []target{
 	{"all four measures of containers outside Stellar / a host without Stellar", unrelatedToBridge.all(), Limit{Floor: 0.65}},
 	{"the same for their published ports", publishedToPlain.all(), Limit{Floor: 0.65}},
 	{"the same for their egress", egressToPlain.all(), Limit{Floor: 0.65}},
-	{"time of a plain `docker compose up` in a connected network / without Stellar", inBothDockers(connectedUpRatio), Limit{Floor: 1.6, Less: true}},
-	{"time of `compose up` with Docker / without Stellar", inBothDockers(dockerUpRatio), Limit{Floor: 1.9, Less: true}},
+	{"time of a plain `docker compose up` in a connected network / without Stellar", inBothDockers(connectedUpRatio), Limit{Floor: 1.6, Goal: 1.1, Less: true}},
+	{"time of `compose up` with Docker / without Stellar", inBothDockers(dockerUpRatio), Limit{Floor: 1.9, Goal: 1.15, Less: true}},
 	{"a visitor's download through a forwarded port / bare WireGuard, at 100 Mbit/s",
 		[]string{"Visitor: download, forwarded port / bare WireGuard"}, Limit{Floor: 0.85, Goal: 0.97}},
 }
