@@ -11,27 +11,19 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// documented returns a network's configuration as docs/cni.md has it, with the
-// agent's address put in.
+// documented returns a network's configuration from examples/cni, with the agent's address put in.
 func documented(t *testing.T, name, address string) string {
 	t.Helper()
-	doc, err := os.ReadFile("../docs/cni.md")
+	conf, err := os.ReadFile("../examples/cni/" + name + ".conflist")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for block := range strings.SplitSeq(string(doc), "```json\n") {
-		conf, _, ok := strings.Cut(block, "```")
-		if ok && strings.Contains(conf, fmt.Sprintf(`"name": %q`, name)) {
-			return strings.Replace(conf, `"type": "stellar-cni-ipam"`, fmt.Sprintf(`"type": "stellar-cni-ipam", "address": %q`, address), 1)
-		}
-	}
-	t.Fatalf("docs/cni.md has no network %s", name)
-	return ""
+	return strings.Replace(string(conf), `"type": "stellar-cni-ipam"`, fmt.Sprintf(`"type": "stellar-cni-ipam", "address": %q`, address), 1)
 }
 
 // TestReferencePlugins: bridge and ptp with addresses of ours. The first
-// instruction sees address and default route, and the reach is what docs/cni.md
-// says.
+// instruction sees address and default route, and the reach is what
+// examples/cni/README.md says.
 func TestReferencePlugins(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"bridge", "ptp"} {

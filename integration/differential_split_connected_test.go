@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// These rows of docs/docker-networks.md describe differences that only connected networks have.
+// These rows of docs/containers.md describe differences that only connected networks have.
 const (
 	dockerAddressRow = "a container's Docker address"
 	ownFirewallRow   = "a container's own firewall"
@@ -50,7 +50,7 @@ func (s *splitSide) isConnected(service string) bool { return s.connected[s.plac
 // wantConnectedRow checks that the manual lists a difference of connected networks.
 func (s *splitSide) wantConnectedRow(row string) {
 	s.t.Helper()
-	wantListed(s.t, "docs/docker-networks.md", "## Further differences of connected networks", row)
+	wantListed(s.t, "docs/containers.md", "Connected networks differ in these ways too:", row)
 }
 
 // dockerAddressWorks reports whether the Docker address of a service leads to that service from a machine.

@@ -16,7 +16,7 @@ x-page: &page
 `
 
 // splitNamesFile is a compose file whose services depend on each other's DNS names and addresses. Redis Sentinel and
-// the Redis servers that it monitors are configured as docs/names.md recommends.
+// the Redis servers that it monitors are configured as examples/replicas/README.md recommends.
 const splitNamesFile = splitPageService + `
 x-shard: &shard
   <<: *page

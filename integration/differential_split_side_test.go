@@ -24,7 +24,7 @@ import (
 // all steps are Docker's commands.
 
 // splitDifferencesHeading precedes the manual's table of differences.
-const splitDifferencesHeading = "## Differences from one Docker host"
+const splitDifferencesHeading = "### Differences from one Docker host"
 
 // The resolvers on the internet's router. The hosts use the first.
 const hostResolver, otherResolver = "192.0.2.254", "192.0.2.253"
@@ -259,7 +259,7 @@ func (s *splitSide) shows(service, portAndPath, want string) {
 // listed returns what two services on one machine see, or what those on different ones do. The manual must list that difference.
 func (s *splitSide) listed(row string, apart bool, together, split string) string {
 	s.t.Helper()
-	wantListed(s.t, "docs/docker-networks.md", splitDifferencesHeading, row)
+	wantListed(s.t, "docs/containers.md", splitDifferencesHeading, row)
 	if apart {
 		return split
 	}

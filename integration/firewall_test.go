@@ -94,7 +94,7 @@ func (f *firewalls) startFirewalld() (stop func()) {
 func (m *node) recipe(section, prefixIPv6 string) string {
 	m.t.Helper()
 	page, err := os.ReadFile("../docs/firewalls.md")
-	match := regexp.MustCompile("(?s)\n## " + section + "\n.*?```\n(.*?)```").FindSubmatch(page)
+	match := regexp.MustCompile("(?s)\n## " + section + "\n.*?```\\w*\n(.*?)```").FindSubmatch(page)
 	if match == nil {
 		m.t.Fatalf("docs/firewalls.md has no recipe for %s: %v", section, err)
 	}

@@ -132,7 +132,7 @@ func (r *guideReader) awaitSite(server *terminal, name string, expected func(pag
 
 // forwardPorts types that guide, and connects to the TCP port from the internet before it is removed.
 func (r *guideReader) forwardPorts(server, home *terminal) {
-	steps := readSection(home.t, "forwarded-ports.md", "Add a port")
+	steps := readSection(home.t, "networks.md", "Forwarded ports")
 	game := testx.MustProbe(home.t).WithLabels("docker.io/factoriotools/factorio:stable", nil)
 	game.Args = []string{"probe", "respond", "game", "34197"}
 	home.daemon.load(game, scriptImage(home.t, "docker.io/gitea/gitea:1", "echo git >/tmp/index.html; exec httpd -f -p 22 -h /tmp"))
@@ -148,7 +148,7 @@ func (r *guideReader) forwardPorts(server, home *terminal) {
 func (r *guideReader) forwardToDevice(t *testing.T, server, home *terminal) {
 	server.background(r.site.newDevice(50), probe, "respond", "device", "5001", "3074")
 	server.refuses(4, "stellar service add", "port", "add", "8123", home.name)
-	typeSteps(t, readSection(t, "forwarded-ports.md", "A host or a LAN device"), map[string][]*terminal{"on the server": {server}, "at home": {home}})
+	typeSteps(t, readSection(t, "networks.md", "A host or a LAN device"), map[string][]*terminal{"on the server": {server}, "at home": {home}})
 	client := r.newVisitor(77)
 	client.address = "192.168.1.12" // The device sees the address of its node.
 	client.gets("tcp", "192.0.2.1:5001", "device 5001")

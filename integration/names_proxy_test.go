@@ -14,10 +14,10 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// exampleOf returns the example of docs/names.md that has the given word.
+// exampleOf returns the example of examples/replicas/README.md that has the given word.
 func exampleOf(t *testing.T, word string) string {
 	t.Helper()
-	text, err := os.ReadFile("../docs/names.md")
+	text, err := os.ReadFile("../examples/replicas/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,12 +27,12 @@ func exampleOf(t *testing.T, word string) string {
 			return part
 		}
 	}
-	t.Fatalf("docs/names.md has no example with %q", word)
+	t.Fatalf("examples/replicas/README.md has no example with %q", word)
 	return ""
 }
 
-// TestCaddyRecipe: with the lines of docs/names.md, Caddy follows the replicas of a service. Package dns/server tests
-// the recipe for HAProxy.
+// TestCaddyRecipe: with the lines of examples/replicas/README.md, Caddy follows the replicas of a service. Package
+// dns/server tests the recipe for HAProxy.
 func TestCaddyRecipe(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "caddy")

@@ -191,7 +191,7 @@ func (b *node) comesBack(when, name string) {
 	})
 }
 
-// TestTakeReplicaOut types the commands of docs/names.md, for a replica of ctr and for one of nerdctl.
+// TestTakeReplicaOut types the commands of examples/replicas/README.md, for a replica of ctr and for one of nerdctl.
 func TestTakeReplicaOut(t *testing.T) {
 	t.Parallel()
 	n := startNerdctlNode(t, nodeOptions{})

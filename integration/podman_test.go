@@ -20,7 +20,7 @@ runtime = "runc"
 network_backend = "cni"
 `
 
-// TestPodman follows docs/cni.md with Debian's podman.
+// TestPodman follows docs/containers.md with Debian's podman.
 func TestPodman(t *testing.T) {
 	t.Parallel()
 	b := newPackagedEngine(t, "podman")

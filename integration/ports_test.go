@@ -70,7 +70,7 @@ func TestPublishedPort(t *testing.T) {
 	testPublishedBehindFirewalls(t, n)
 }
 
-// testPublishedBehindFirewalls: what docs/ports.md says of them. Port 8080 is published already.
+// testPublishedBehindFirewalls: what docs/firewalls.md says of them. Port 8080 is published already.
 func testPublishedBehindFirewalls(t *testing.T, n *node) {
 	n.publisher("db", "5432:7000")
 	n.answers(n.outside, "192.0.2.1:5432")

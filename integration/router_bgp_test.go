@@ -34,7 +34,7 @@ func routersPage(t *testing.T, dir, first string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, found := strings.Cut(string(page), "```\n"+first+"\n")
+	_, rest, found := strings.Cut(string(page), "\n"+first+"\n")
 	text, _, ended := strings.Cut(rest, "```")
 	if !found || !ended {
 		t.Fatalf("docs/routers.md has no block that begins with %q", first)

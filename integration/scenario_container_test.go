@@ -61,7 +61,7 @@ func respondArgs(name string) []string {
 	return []string{"respond", name, strconv.Itoa(scenario.FirstPort), strconv.Itoa(scenario.SecondPort)}
 }
 
-// publishValue returns a container's ports in the notation of docs/ports.md.
+// publishValue returns a container's ports in the notation of docs/networks.md.
 func publishValue(c scenario.Container) string {
 	plain := fmt.Sprintf("%d:%d", c.HostPort, scenario.FirstPort)
 	return map[scenario.PortKind]string{

@@ -286,7 +286,7 @@ func (c *scenarioCluster) nextAddress(node int) (hostNumber int) {
 }
 
 // announce types a node's new address on the members that cannot learn it, and on the laptop
-// (docs/sites.md, "A server whose address changes").
+// (docs/cluster.md, "Change an address or a name").
 func (c *scenarioCluster) announce(w *scenario.World, node int, cannotLearn func(node int) bool) {
 	for _, n := range w.Members(cannotLearn, func(n int) bool { return n != node }) {
 		c.nodes[n].eventually("the new address is accepted", func() error { // once the agent listens there

@@ -14,7 +14,7 @@ const (
 	routerAddressIPv6 = "2001:db8::254"
 )
 
-// ipv6Of returns a container's IPv6 address as docs/ipv6.md describes it.
+// ipv6Of returns a container's IPv6 address: the cluster's prefix, followed by the IPv4 address.
 func ipv6Of(ipv4 netip.Addr) netip.Addr {
 	b := netip.MustParsePrefix(scenarioPrefix).Addr().As16()
 	copy(b[12:], ipv4.AsSlice())
@@ -66,7 +66,7 @@ func (c *scenarioCluster) connectHostIPv6(w *scenario.World, node int) {
 	}
 }
 
-// switchIPv6 types the commands of docs/ipv6.md.
+// switchIPv6 types the commands of docs/networks.md.
 func (c *scenarioCluster) switchIPv6(server *scenarioNode, on bool) {
 	timeout := "--timeout=" + wait.Timeout.String()
 	if on {

@@ -23,7 +23,7 @@ import (
 var programControl = netip.MustParseAddrPort("127.0.0.1:7199")
 
 // TestReachabilityMatrix sends TCP and UDP from every kind of sender to every kind of destination, and compares the
-// results and the source addresses with the table in docs/security.md. It repeats that without any agent.
+// results and the source addresses with the list in docs/security.md. It repeats that without any agent.
 func TestReachabilityMatrix(t *testing.T) {
 	t.Parallel()
 	c := &scenarioCluster{t: t, world: scenario.Matrix()}

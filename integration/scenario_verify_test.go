@@ -222,7 +222,7 @@ func (c *scenarioCluster) sitePaths() (out []expectation) {
 				return from.ask(func(ctx context.Context, cl *client.Client) error {
 					routes, err := cl.Routes(ctx)
 					routes = slices.DeleteFunc(routes, func(r api.Route) bool { return r.Node != to })
-					wrong := func(r api.Route) bool { // IPv6 always takes the tunnel (ipv6.md)
+					wrong := func(r api.Route) bool { // IPv6 always takes the tunnel (networks.md)
 						return r.Path != map[bool]string{true: want, false: "tunnel"}[r.Destination.Addr().Is4()]
 					}
 					if len(routes) == 0 || slices.ContainsFunc(routes, wrong) {
@@ -327,7 +327,7 @@ func (c *scenarioCluster) siteRouters() (out []*testx.NetNS) {
 var setElements = regexp.MustCompile(`(?s)elements = \{(.*?)\}`)
 
 // plainText returns an error if a probe has travelled in plain text where the model forbids that.
-// IPv6 never does (ipv6.md).
+// IPv6 never does (networks.md).
 func (c *scenarioCluster) plainText() (err error) {
 	read := func(where, set string, ns *testx.NetNS) {
 		if seen := setElements.FindStringSubmatch(ns.Run(c.t, "nft", "list set "+set)); seen != nil {

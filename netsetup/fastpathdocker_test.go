@@ -313,7 +313,7 @@ func TestFastPathDockerSamePorts(t *testing.T) {
 	direct.exchange()
 
 	byLease := p.connect(p.far, p.near, "172.31.192.3", 4001)
-	_ = p.far.in(func() error { // This connection fails to open, which is a limitation documented in docs/fast-path.md.
+	_ = p.far.in(func() error { // This connection fails to open, which is a limitation documented in docs/internals/host.md.
 		_, err := dialerFrom(4001, 300*time.Millisecond).Dial("tcp4", "172.31.192.131:7")
 		return err
 	})

@@ -1,5 +1,5 @@
 // Command stellar-cni-ipam is a CNI plugin: it hands out addresses for the interfaces of other CNI plugins, such
-// as bridge and ptp. See docs/cni.md.
+// as bridge and ptp. See examples/cni/README.md.
 package main
 
 import (

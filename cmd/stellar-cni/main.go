@@ -1,5 +1,5 @@
 // Command stellar-cni is a CNI plugin: it gives a container's network namespace an interface, an address and
-// routes. See docs/cni.md.
+// routes. See docs/containers.md.
 package main
 
 import (

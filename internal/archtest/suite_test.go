@@ -140,17 +140,20 @@ func TestPromisesAreProven(t *testing.T) {
 }
 
 // TestProtectionsAreProven checks that each section of docs/security.md has rows in proofsPage, and that CI runs a test
-// of each row. A row names its section by a part of the heading, or continues the section above it.
+// of each row. A row names its section by the heading, or continues the section above it.
 func TestProtectionsAreProven(t *testing.T) {
 	t.Parallel()
 	sections := provenInCI(t, "| section |")
-	headings := readDocument(t, "docs/security.md").anchors
-	headings[0] = "connections" // The table of connections stands below the page's title.
-	for _, heading := range headings {
-		namesHeading := func(section string) bool { return section != "" && strings.Contains(heading, anchor(section, false)) }
-		if heading != "what-remains-possible" && !slices.ContainsFunc(sections, namesHeading) {
-			t.Errorf("%s does not say what proves the section #%s of docs/security.md", proofsPage, heading)
+	var proven []string
+	for _, section := range sections {
+		if section != "" {
+			proven = append(proven, anchor(section, false))
 		}
+	}
+	promisesNothing := func(heading string) bool { return heading == "security" || heading == "what-remains-possible" }
+	promised := slices.DeleteFunc(readDocument(t, "docs/security.md").anchors, promisesNothing)
+	if !slices.Equal(promised, proven) {
+		t.Errorf("docs/security.md has the sections\n%v\nbut %s has rows for\n%v", promised, proofsPage, proven)
 	}
 }
 

@@ -230,7 +230,7 @@ func TestDocumentedRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	example := regexp.MustCompile("(?s)```\n(table inet .*?)```").FindSubmatch(text)
+	example := regexp.MustCompile("(?s)```nft\n(table inet .*?)```").FindSubmatch(text)
 	if example == nil {
 		t.Fatal("no example")
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// AllowList is the --allow-from of the forwarded port (forwarded-ports.md, "Admit only some clients").
+// AllowList is the --allow-from of the forwarded port (networks.md, "Admit only some clients").
 type AllowList string
 
 const (

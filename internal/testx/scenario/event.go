@@ -231,7 +231,7 @@ func (w *World) MayOpen(e Event, p Path) bool {
 		return true
 	}
 	switch e.Kind {
-	case FlushFirewall: // firewalls.md, "Saving and reloading the firewall"
+	case FlushFirewall: // firewalls.md, "Saving and reloading"
 		return slices.Contains(w.ends(p), e.Node)
 	case Rejoin: // The reset removes the machine's routes, so its packets take the default route until it has joined.
 		return w.NodeOf(p.From) == e.Node
@@ -308,7 +308,7 @@ func (w *World) MayInterrupt(e Event, p Path) bool {
 }
 
 // MayChangeSource reports whether an event may move a host's path to a container into the tunnel.
-// Only new sockets get the source address that the tunnel accepts (sites.md, "Encryption").
+// Only new sockets get the source address that the tunnel accepts.
 func (w *World) MayChangeSource(e Event, p Path) bool {
 	if e.Kind != ToggleEncrypt || w.Encrypt || p.IPv6 {
 		return false

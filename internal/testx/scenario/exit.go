@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Exit is the setting `stellar network set NETWORK --exit NODE` (forwarded-ports.md). A scenario has at most one
+// Exit is the setting `stellar network set NETWORK --exit NODE` (networks.md). A scenario has at most one
 // such network, and its exit is ExitNode.
 type Exit struct {
 	Used    bool // the scenario uses the setting at some time

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Forward is a port created by `stellar port add` (forwarded-ports.md). It forwards Port on its node to FirstPort
+// Forward is a port created by `stellar port add` (networks.md). It forwards Port on its node to FirstPort
 // in its container, and the next port to SecondPort if it is a range. An empty Kind means that the scenario has no forwarded port.
 type Forward struct {
 	Kind      PortKind
@@ -119,7 +119,7 @@ func (w *World) permitsForwarded(p Path, s Settings, origin Origin) Outcome {
 }
 
 // forwardedClient returns the address that the target of a forwarded port sees, and whether the listener admits the
-// client (forwarded-ports.md, "The client's address").
+// client (internals/networks.md, "Forwarded ports").
 func (w *World) forwardedClient(p Path, s Settings, origin Origin) (client Origin, admitted bool) {
 	f := w.ForwardOf(p, s)
 	targetIsLocal := w.Containers[p.To].Node == f.Node

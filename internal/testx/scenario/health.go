@@ -38,10 +38,10 @@ func (w *World) HasLeader() bool {
 // Connected reports whether a node is certain to receive updates of the cluster's state.
 func (w *World) Connected(node int) bool { return w.HasLeader() && !w.cutOff(node) }
 
-// relayed reports whether two nodes need the relay: both are behind different NATs (sites.md).
+// relayed reports whether two nodes need the relay: both are behind different NATs (index.md).
 func (w *World) relayed(a, b int) bool { return !w.SameSite(a, b) && !w.Dialable(a) && !w.Dialable(b) }
 
-// linked reports whether container traffic flows between two nodes (sites.md). It flows even while agents are stopped
+// linked reports whether container traffic flows between two nodes (index.md). It flows even while agents are stopped
 // (concepts.md, "When something is down"). A rebooted node, however, needs a leader to restore its routes
 // (reliability.md, "What is not promised").
 func (w *World) linked(a, b int) bool {
@@ -62,7 +62,7 @@ func (w *World) linked(a, b int) bool {
 	return working == len(w.Members(w.Dialable)) || working > 0 && w.HasLeader()
 }
 
-// SitePath returns the path that `route ls` must eventually show between two nodes of one site (sites.md), or "" if any
+// SitePath returns the path that `route ls` must eventually show between two nodes of one site (index.md), or "" if any
 // path is acceptable. Until the nodes have found each other they use the relay, so later events could interrupt their
 // traffic.
 func (w *World) SitePath(a, b int) string {
@@ -78,7 +78,7 @@ func (w *World) SitePath(a, b int) string {
 }
 
 // MayBePlain reports whether container traffic may be unencrypted within a site. Traffic over the internet is always
-// encrypted (sites.md, "Encryption").
+// encrypted (security.md, "Encryption").
 func (w *World) MayBePlain() bool { return !w.Encrypt }
 
 // Finding is a result of `stellar check`. An empty Subject stands for any.

@@ -77,7 +77,7 @@ func TestMatrixCoversEverything(t *testing.T) {
 	}
 }
 
-// TestTable has examples for each row of the table in security.md, and for the paths that no row names.
+// TestTable has examples for each item of the list in security.md, and for the paths that no item names.
 func TestTable(t *testing.T) {
 	w := Matrix()
 	got := map[string]string{}

@@ -170,7 +170,7 @@ func (w *World) learnsOf(asker, node int) bool {
 }
 
 // knowsDead reports whether asker can tell that node is dead. It cannot if their relay is dead, or if node has not
-// answered since asker rebooted (sites.md, "Dead machines").
+// answered since asker rebooted (internals/dns.md).
 func (w *World) knowsDead(asker, node int) bool {
 	if w.Nodes[asker].Rebooted || w.Nodes[node].Unsynced {
 		return false

@@ -2,7 +2,7 @@ package scenario
 
 import "slices"
 
-// The forwarded port's target may have a namesake (forwarded-ports.md, "A port keeps its target"). The port is then added
+// The forwarded port's target may have a namesake (networks.md, "A port keeps its target"). The port is then added
 // under an alias of its container, and afterwards an external service with that name appears. No client of the port may
 // reach the external service. Once the port has been removed, it is added under the container's own name.
 

@@ -114,7 +114,7 @@ func (w *World) NodeOf(s Source) int {
 	return s.Index
 }
 
-// networksOf returns the networks of a source. A laptop belongs to `default` (sites.md).
+// networksOf returns the networks of a source. A laptop belongs to `default` (security.md).
 func (w *World) networksOf(s Source) []int {
 	if s.Kind == FromContainer {
 		return w.Containers[s.Index].Networks
@@ -128,7 +128,7 @@ func (w *World) internal(s Source) bool {
 }
 
 // via returns the network from which a source sends to the destination network. That is the destination itself if the
-// source is in it, and otherwise the source's first network with a matching grant (containers.md, "Several networks"). It
+// source is in it, and otherwise the source's first network with a matching grant (internals/containers.md). It
 // returns -1 if neither exists.
 func (w *World) via(from Source, to int, s Settings) int {
 	own := w.networksOf(from)

@@ -17,7 +17,7 @@ func (w *World) inProgram(p Path, origin Origin) Outcome {
 	return seenAs(origin)
 }
 
-// permitsPublished applies "Which port leads where" in ports.md to a client that reaches the node from origin.
+// permitsPublished applies "Published ports" in networks.md to a client that reaches the node from origin.
 func (w *World) permitsPublished(p Path, origin Origin) Outcome {
 	c := w.Containers[p.To]
 	dockerMasquerades := origin.At == AtDocker || !p.IPv6 && w.isInManagedSubnet(origin, c.Node)

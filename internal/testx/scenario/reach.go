@@ -36,7 +36,7 @@ func seenAs(origin Origin) Outcome { return Outcome{Allowed, origin} }
 
 func nodeAddress(node int, at Address) Origin { return Origin{Of: Source{FromHost, node}, At: at} }
 
-// permits is the table that opens security.md. Every packet that no row names fares as it would without Stellar.
+// permits is the list that opens security.md. Every packet that the list does not name fares as it would without Stellar.
 func (w *World) permits(p Path, s Settings) Outcome {
 	isMember := p.From.Kind == FromContainer || p.From.Kind == FromLaptop
 	switch {
@@ -109,7 +109,7 @@ func (w *World) hostOrigin(p Path, s Settings) Origin {
 	return nodeAddress(from, AtLAN)
 }
 
-// tunnels reports whether a packet for another node's addresses in the cluster takes a tunnel or the relay (sites.md).
+// tunnels reports whether a packet for another node's addresses in the cluster takes a tunnel or the relay (index.md).
 func (w *World) tunnels(p Path, s Settings) bool {
 	return p.IPv6 || s.Encrypt || !w.SameSite(w.NodeOf(p.From), w.Host(p))
 }
@@ -136,7 +136,7 @@ func (w *World) permitsOutsider(p Path, s Settings) Outcome {
 	isPrivate := p.From.Kind == FromNeighbor || !isMachine && !network.Project && network.Docker == ""
 	admitted := network.AllowFrom == "any" || network.AllowFrom == "private" && isPrivate
 	switch {
-	case !admitted, p.IPv6: // IPv6 admits only replies and published ports from outside (ipv6.md).
+	case !admitted, p.IPv6: // IPv6 admits only replies and published ports from outside (networks.md).
 		return forbidden
 	case !isMachine && w.overlapsCluster(p.From) && !s.grants(0, p):
 		return forbidden

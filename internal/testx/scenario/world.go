@@ -76,7 +76,7 @@ const (
 	External     Client = "external"       // no container, but an external service; see external.go
 )
 
-// PortKind is a row of the table in ports.md.
+// PortKind is a row of the table of published ports in networks.md.
 type PortKind string
 
 const (
@@ -159,7 +159,7 @@ type Network struct {
 	Docker    DockerKind // empty if Docker does not have the network
 }
 
-// DockerKind is a kind of Docker network that spans machines (docker-networks.md). All networks of a container are of one kind.
+// DockerKind is a kind of Docker network that spans machines (containers.md). All networks of a container are of one kind.
 type DockerKind string
 
 const (
@@ -266,7 +266,7 @@ func (w *World) Bridged(s Source) bool {
 }
 
 // OnOneBridge reports whether a source and an endpoint are on the same Docker bridge. If so, they use Docker's
-// addresses for each other (docker-networks.md).
+// addresses for each other (containers.md).
 func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 	if !w.Bridged(s) || e == Outside || !w.Bridged(Source{FromContainer, e.Container}) {
 		return false
@@ -276,7 +276,7 @@ func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 
 // seesGateway reports whether the target container sees its gateway as the connection's source. This happens for
 // sources outside the network, on a managed bridge that does not carry the container's default route
-// (docker-networks.md).
+// (containers.md).
 func (w *World) seesGateway(p Path) bool {
 	side := w.primary(p.To) != p.Network || w.Networks[p.Network].Internal
 	return p.At == AtContainer && w.inManagedNetworks(Source{FromContainer, p.To}) && side && (p.From.Kind != FromContainer || w.SourceNetwork(p) != p.Network)

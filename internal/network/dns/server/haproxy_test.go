@@ -20,14 +20,14 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestHAProxyRecipe: with the configuration of docs/names.md, HAProxy has each of 1 to 200
+// TestHAProxyRecipe: with the configuration of examples/replicas/README.md, HAProxy has each of 1 to 200
 // replicas as a server. The replicas do not exist, so health checks are off.
 func TestHAProxyRecipe(t *testing.T) {
 	need.Programs(t, "haproxy")
 	b := startServer(t, "")
 	b.Apply(zone.Update{Settings: &zone.Settings{Listen: addr("127.0.0.53"), Clients: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/24")}}})
 
-	page, err := os.ReadFile("../../../../docs/names.md")
+	page, err := os.ReadFile("../../../../examples/replicas/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
