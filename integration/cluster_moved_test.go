@@ -116,7 +116,7 @@ func moveDuringOutage(t *testing.T, nodes []*node) {
 }
 
 // moveAll gives all hosts other addresses, so that no node finds another. `cluster join` then names them, without a
-// token and without a leader, as docs/operations/nodes.md says.
+// token and without a leader, as docs/cluster.md says.
 func moveAll(t *testing.T, nodes []*node) {
 	address := map[*node]string{}
 	for i, n := range nodes {

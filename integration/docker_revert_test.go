@@ -79,7 +79,7 @@ func (b *proxiedDocker) powerFailsDuringRevert() {
 
 // TestDockerRevertOneMachine reverts one machine of a split project. It checks the warnings of `stellar docker revert`
 // without a leader and the finding of `stellar check`. It then reconnects the service as the finding suggests. Finally
-// the machine leaves the cluster, as in docs/guides/uninstall.md.
+// the machine leaves the cluster, as in docs/installation.md.
 func TestDockerRevertOneMachine(t *testing.T) {
 	t.Parallel()
 	p := newMachinePair(t, nodeOptions{docker: debianDocker})

@@ -15,7 +15,18 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-const clusteredGuide = "guides/clustered.md"
+// clusteredGuide is relative to docs, as readPage expects.
+const clusteredGuide = "../examples/clustered/README.md"
+
+// clusteredFile returns a file of examples/clustered.
+func clusteredFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("../examples/clustered/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
 
 // ctrWithPrograms mounts Debian's programs into each new container, and then calls the next ctr in PATH. Its argument is
 // the directory of etcd.
@@ -26,23 +37,22 @@ shift
 exec ctr run --mount type=bind,src=/usr,dst=/usr,options=rbind:ro --mount type=bind,src=%q,dst=/opt/etcd,options=rbind:ro "$@"
 `
 
-// membersImage stands in for the guide's image, whose base needs a registry. It has the page's scripts, user and
+// membersImage stands in for the example's image, whose base needs a registry. It has the example's scripts, user and
 // variables, and finds its programs in the mounts of ctrWithPrograms.
 func membersImage(t *testing.T) testx.Image {
 	t.Helper()
-	files := readSection(t, clusteredGuide, "1. Build")
-	paths := []string{"bin/etcd-member", "bin/pg-member", "srv/cgi-bin/primary"}
-	if len(files) != 1+len(paths) {
-		t.Fatalf("the test does not know all files of the image: %+v", files)
-	}
+	dockerfile := clusteredFile(t, "Dockerfile")
 	img := debianPrograms(t)
 	img.Name = "localhost/members:1"
-	for i, path := range paths {
-		img = withFile(img, path, files[1+i].script)
+	for _, copied := range regexp.MustCompile(`(?m)^COPY --chmod=755 (.*) /(\S+)$`).FindAllStringSubmatch(dockerfile, -1) {
+		names, dir := strings.Fields(copied[1]), copied[2]
+		for _, name := range names {
+			img = withFile(img, dir+name, clusteredFile(t, name))
+		}
 	}
 	img.Files = append(img.Files, testx.File{Path: "var/lib/postgresql", Mode: os.ModeDir | 0o777})
 	instruction := func(pattern string) string {
-		match := regexp.MustCompile("(?m)^" + pattern + "$").FindStringSubmatch(files[0].script)
+		match := regexp.MustCompile("(?m)^" + pattern + "$").FindStringSubmatch(dockerfile)
 		if match == nil {
 			t.Fatalf("the Dockerfile has no line %s", pattern)
 		}
@@ -54,7 +64,7 @@ func membersImage(t *testing.T) testx.Image {
 	return img
 }
 
-// TestClusteredGuide types the guide with Debian's etcd and PostgreSQL on three nodes.
+// TestClusteredGuide types the commands of examples/clustered with Debian's etcd and PostgreSQL on three nodes.
 func TestClusteredGuide(t *testing.T) {
 	t.Parallel()
 	wrappers := t.TempDir()
@@ -67,13 +77,11 @@ func TestClusteredGuide(t *testing.T) {
 	for _, u := range machines {
 		u.path = wrappers + ":" + u.path
 	}
-	const afterInstallation = 1
-	r.follow(slices.Concat(readSection(t, containerdGuide, "1. Install")[afterInstallation:], readSection(t, containerdGuide, "2. Form"))...)
+	r.follow(slices.Concat(readSection(t, lanGuide, "1. Install"), readSection(t, lanGuide, "2. Form"))...)
 
 	section := func(title string) []tutorialStep { return readSection(t, clusteredGuide, title) }
 	etcd, postgres, promotion := section("2. Start etcd"), section("3. Start PostgreSQL"), section("4. Promote")
-	unit := section("5. Start a container")
-	if all := readGuide(t, clusteredGuide); len(slices.Concat(section("1. Build"), etcd, postgres, promotion, unit)) != len(all) {
+	if all := readGuide(t, clusteredGuide); len(slices.Concat(etcd, postgres, promotion)) != len(all) {
 		t.Fatalf("the test does not know all steps of the guide: %+v", all)
 	}
 
@@ -102,7 +110,7 @@ func TestClusteredGuide(t *testing.T) {
 
 	// The first start takes over the running member, and the second is as after a boot.
 	for range 2 {
-		stop := r.a.startUnit(unit[0].script)
+		stop := r.a.startUnit(clusteredFile(t, "etcd1.service"))
 		r.follow(etcd[1:]...)
 		stop()
 		r.c.repeatUntilShown(tutorialStep{script: "stellar service ls\n", output: "- etcd a … not-running -\n"})

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	containerdGuide = "guides/containerd.md"
-	welcomePage     = "Welcome to nginx!"
+	lanGuide    = "lan.md"
+	welcomePage = "Welcome to nginx!"
 )
 
 // ctrWithoutRegistry is the reader's ctr. Its arguments are the real program, containerd's socket, and a cgroup. In place
@@ -98,11 +98,10 @@ func (u *terminal) repeatUntilShown(step tutorialStep) {
 func TestContainerdGuide(t *testing.T) {
 	t.Parallel()
 	r := newLANReader(t)
-	section := func(title string) []tutorialStep { return readSection(t, containerdGuide, title) }
-	const afterInstallation = 1
-	setUp := slices.Concat(section("1. Install")[afterInstallation:], section("2. Form"), section("3. Start"))
+	section := func(title string) []tutorialStep { return readSection(t, lanGuide, title) }
+	setUp := slices.Concat(section("1. Install"), section("2. Form"), section("3. Start"))
 	loss, recovery := section("4. Lose"), section("5. Bring")
-	if all := readGuide(t, containerdGuide); afterInstallation+len(setUp)+len(loss)+len(recovery) != len(all) {
+	if all := readGuide(t, lanGuide); len(setUp)+len(loss)+len(recovery) != len(all) {
 		t.Fatalf("the test does not know all steps of the guide: %+v", all)
 	}
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,24 +15,20 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// tokenCommands returns the two blocks below "With a token" in docs/operations/nodes.md, as typed:
+// tokenCommands returns the two blocks below "With a token" in docs/cluster.md, as typed:
 // the commands that create a token, and those that join.
 func tokenCommands(t *testing.T) (token, join []string) {
 	t.Helper()
-	text, err := os.ReadFile("../docs/operations/nodes.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(text), "\n### With a token\n")
+	_, section, _ := strings.Cut(readPage(t, "cluster.md"), "\n### With a token\n")
 	section, _, _ = strings.Cut(section, "\n##")
-	parts := strings.Split(section, "\n```\n")
-	if len(parts) != 5 {
-		t.Fatalf("docs/operations/nodes.md lacks two blocks of commands below \"With a token\":\n%s", section)
+	steps := parseSteps(t, section)
+	if len(steps) != 2 {
+		t.Fatalf("docs/cluster.md lacks two blocks of commands below \"With a token\":\n%s", section)
 	}
-	return strings.Split(parts[1], "\n"), strings.Split(parts[3], "\n")
+	return slices.Collect(strings.Lines(steps[0].script)), slices.Collect(strings.Lines(steps[1].script))
 }
 
-// TestMoreMachines joins two machines with the commands of docs/operations/nodes.md.
+// TestMoreMachines joins two machines with the commands of docs/cluster.md.
 func TestMoreMachines(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
@@ -99,7 +96,7 @@ func TestMoreMachines(t *testing.T) {
 	}
 	for i, own := range [][]string{{"192.0.2.2"}, {"web-b", "192.0.2.1"}, {"web-c", "192.0.2.1"}} {
 		nodes[i].eventually("the commands show it", func() error {
-			return shows(i, append(own, "172.16.0.0/22", "172.16.4.0/22", "172.16.8.0/22")...)
+			return shows(i, append(own, "10.64.0.0/22", "10.64.4.0/22", "10.64.8.0/22")...)
 		})
 	}
 	nodes[1].reaches("web-b", nodes[2].endpoints()["default/web-c"].Address)

@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// damageStore follows docs/operations/recovery.md, "One node's store is damaged".
+// damageStore follows docs/cluster.md, "When something is lost".
 func (c *scenarioCluster) damageStore(node int) {
 	w, m := c.world, c.nodes[node]
 	onlyServer := w.IsServer(node) && len(w.Members(w.IsServer)) == 1
@@ -38,7 +38,7 @@ func (c *scenarioCluster) damageStore(node int) {
 	m.awaitReady()
 }
 
-// restore follows docs/operations/recovery.md, "All control nodes are lost".
+// restore follows docs/cluster.md, "Replace a lost server".
 func (c *scenarioCluster) restore(e scenario.Event, next *scenario.World) {
 	c.powerOff(e.Node)
 	hostNumber := c.nodes[e.Node].hostNumber
@@ -58,7 +58,7 @@ func (c *scenarioCluster) restore(e scenario.Event, next *scenario.World) {
 	c.startContainers(e.Node)
 }
 
-// rejoin removes a node whose containers keep running, and joins the machine again (docs/operations/nodes.md).
+// rejoin removes a node whose containers keep running, and joins the machine again (docs/cluster.md).
 func (c *scenarioCluster) rejoin(node int, next *scenario.World) {
 	m := c.nodes[node]
 	m.mayLog = "level=ERROR"
@@ -80,7 +80,7 @@ func (c *scenarioCluster) rejoin(node int, next *scenario.World) {
 	}
 }
 
-// replace follows docs/operations/nodes.md, "Replacing a machine".
+// replace follows docs/cluster.md, "Remove or replace a machine".
 func (c *scenarioCluster) replace(node int, next *scenario.World) {
 	c.powerOff(node)
 	c.install(node, c.nodes[node].hostNumber)

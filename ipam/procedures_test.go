@@ -3,7 +3,6 @@ package ipam
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -166,7 +165,7 @@ func tableRows(s *State) map[string][]string {
 // to it. A table that is not listed stays as it is.
 type outcome map[string]string
 
-// procedure is one way to follow some sections of docs/operations.
+// procedure is one way to follow some sections of docs/cluster.md and docs/installation.md.
 type procedure struct {
 	name     string
 	sections []string
@@ -199,16 +198,19 @@ func recovered(t *testing.T, h history) *State {
 func procedures() []procedure {
 	return []procedure{{
 		name: "no command", do: applying(),
-		sections: []string{"Tokens", "Certificates", "Mixed versions", "If it goes wrong", "What a recovery brings back", "If the CA's key was stolen"},
+		sections: []string{
+			"Start a new cluster", "Upgrade", "Requirements", "Install", "What the installation changes", "Switch Stellar off",
+			"Beside another VPN", "Other hosts", "Uninstall",
+		},
 	}, {
-		name: "save and load", sections: []string{"Back up the cluster", "Save the data directory"},
+		name: "save and load", sections: []string{"Back up"},
 		do: func(t *testing.T, h history) *State { return restoredFrom(t, h.now) },
 	}, {
-		name: "restore", sections: []string{"Restore a snapshot"},
+		name: "restore", sections: []string{"Raft commands"},
 		do:   func(t *testing.T, h history) *State { return reclaim(t, merged(t, h.old, h.now), h.now, 2, 3, 4) },
 		want: outcome{"requests": "-c", "leases": "+lost 172.16.0.9"}, // its node releases the address
 	}, {
-		name: "exact restore", sections: []string{"Restore a snapshot"},
+		name: "exact restore", sections: []string{"When something is lost"},
 		do: func(t *testing.T, h history) *State {
 			return reclaim(t, mergedExactly(t, h.old, h.now), h.now, 2, 3, 4)
 		},
@@ -218,53 +220,53 @@ func procedures() []procedure {
 			"tombstones": "-staging default 6 22 +staging default 6 5432",
 		},
 	}, {
-		name: "recover a survivor", sections: []string{"A majority of the voters is lost", "The first of two control nodes is lost"},
+		name: "recover a survivor", sections: []string{"Recover a surviving control node"},
 		do: func(t *testing.T, h history) *State { return reclaim(t, merged(t, h.now, New()), h.now, 2, 3, 4) },
 	}, {
 		name: "recover an old copy", do: recovered,
-		sections: []string{"All control nodes are lost", "Restore a copy of the data directory", "A control node was rolled back"},
+		sections: []string{"Replace a lost server", "Going back", "When something is lost"},
 		want: outcome{
 			"access": "-staging internal +staging", "allowFrom": "-late private -staging none +late none +staging private",
 			"grants": "-5432", "settings": "-name/db=192.0.2.8 +name/db=192.0.2.7", "reservations": "-vpn", "tokens": "-4 void",
 			"clients": "-phone", "leases": "-phone 172.16.0.10 +lost 172.16.0.9", "revisions": "-key 22 +reclaimed late",
 		},
 	}, {
-		name: "recover an old copy, then restore a snapshot", sections: []string{"All control nodes are lost", "Restore a snapshot"},
+		name: "recover an old copy, then restore a snapshot", sections: []string{"Replace a lost server", "Raft commands"},
 		do: func(t *testing.T, h history) *State {
 			return reclaim(t, merged(t, h.now, recovered(t, h)), h.now, 2, 3, 4)
 		},
 		want: outcome{"requests": "-c"},
 	}, {
-		name: "join again", sections: []string{"One node's store is damaged"}, do: applying(tokenCmd(9), rejoinCmd(true, true)),
+		name: "join again", sections: []string{"When something is lost"}, do: applying(tokenCmd(9), rejoinCmd(true, true)),
 		want: outcome{"nodes": "+c removed", "tokens": "+9 void", "requests": "-c", "forgotten": "-c", "placements": "-c db"}, // the node publishes its own record again
 	}, {
-		name: "replace", sections: []string{"Replacing a machine", "Going back"}, do: applying(tokenCmd(9), rejoinCmd(true, false)),
+		name: "replace", sections: []string{"Remove or replace a machine", "Going back"}, do: applying(tokenCmd(9), rejoinCmd(true, false)),
 		want: outcome{
 			"nodes": "+c removed", "tokens": "+9 void", "requests": "-c", "forgotten": "-c", "facts": "-c", "clients": "-laptop", "revisions": "-key 21",
 			"leases": "-laptop 172.16.4.9 -web 172.31.0.34", "services": "-web", "leaseNames": "-web", "placements": "-c db", // the admitter records them for the new node in the same entry
 		},
 	}, {
-		name: "add", sections: []string{"Adding a machine", "Adding machines by cloud-init or Ansible", "Cloned machines"}, do: applying(tokenCmd(9), joinCmd(9)),
+		name: "add", sections: []string{"Add a machine", "With a token", "cloud-init and Ansible"}, do: applying(tokenCmd(9), joinCmd(9)),
 		want: outcome{"nodes": "+j", "tokens": "+9 void", "subnets": "+j 172.16.20.0/22 +j 172.30.0.128/27 +j 172.31.0.160/27"},
 	}, {
-		name: "drain", sections: []string{"Draining"}, do: applying(DrainNode{nodeID(2), true}), want: outcome{"nodes": "-c +c draining"},
+		name: "drain", sections: []string{"Remove or replace a machine"}, do: applying(DrainNode{nodeID(2), true}), want: outcome{"nodes": "-c +c draining"},
 	}, {
-		name: "remove", sections: []string{"Removing a machine that works", "Renaming a machine"}, do: applying(RemoveNode{Node: nodeID(3)}),
+		name: "remove", sections: []string{"Remove or replace a machine", "Change an address or a name", "Move to a new server"}, do: applying(RemoveNode{Node: nodeID(3)}),
 		want: outcome{"nodes": "-d +d removed", "subnets": "-d 172.16.8.0/22 -d 172.30.0.64/27 -d 172.31.0.64/27"},
 	}, {
-		name: "remove by force", sections: []string{"Removing a machine that is gone", "Resetting a machine"},
+		name: "remove by force", sections: []string{"Remove or replace a machine"},
 		do: applying(RemoveNode{Node: nodeID(2), Force: true, Dead: true}),
 		want: outcome{
 			"nodes": "-c +c removed", "subnets": "-c 172.16.4.0/22 -c 172.30.0.32/27 -c 172.31.0.32/27", "requests": "-c", "forgotten": "-c", "facts": "-c",
 			"clients": "-laptop", "revisions": "-key 21", "leases": "-laptop 172.16.4.9 -web 172.31.0.34", "services": "-web", "leaseNames": "-web", "placements": "-c db",
 		},
 	}, {
-		name: "move or promote", sections: []string{"Changing a machine's address", "Roles"},
+		name: "move or promote", sections: []string{"Change an address or a name", "Roles"},
 		do: applying(RegisterNode{Node: nodeID(2), Name: "nodec", MachineID: "machinec", Address: "192.0.2.99:9640", Mode: ModeBridge, Role: RoleServer}),
 	}, {
-		name: "demote", sections: []string{"Voters", "Raft commands"}, do: applying(SetVoters{Target: 5}), want: outcome{"settings": "+voters=5"},
+		name: "demote", sections: []string{"Raft commands"}, do: applying(SetVoters{Target: 5}), want: outcome{"settings": "+voters=5"},
 	}, {
-		name: "change the mode", sections: []string{"Changing the mode"}, do: applying(UpdateNode{Node: nodeID(3), Mode: ModeRouted}),
+		name: "change the mode", do: applying(UpdateNode{Node: nodeID(3), Mode: ModeRouted}),
 		want: outcome{"nodes": "-d +d routed"},
 	}, {
 		name: "restrict", do: applying(SetNetwork{Name: DefaultNetwork, AllowFrom: AllowPrivate}),
@@ -272,7 +274,7 @@ func procedures() []procedure {
 	}}
 }
 
-// TestProcedures crosses every procedure of docs/operations with every replicated table.
+// TestProcedures crosses every procedure of the manual with every replicated table.
 func TestProcedures(t *testing.T) {
 	t.Parallel()
 	base := newHistory(t)
@@ -310,22 +312,18 @@ func only(sign string, rows, others []string) (out []string) {
 
 func TestEveryProcedureHasARow(t *testing.T) {
 	t.Parallel()
-	pages, err := filepath.Glob("../docs/operations/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	var documented, tested []string
-	for _, page := range pages {
+	for _, page := range []string{"../docs/cluster.md", "../docs/installation.md"} {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, heading := range regexp.MustCompile(`(?m)^## (.+)$`).FindAllSubmatch(text, -1) {
+		for _, heading := range regexp.MustCompile(`(?m)^###? (.+)$`).FindAllSubmatch(text, -1) {
 			documented = append(documented, string(heading[1]))
 		}
 	}
 	for _, p := range procedures() {
 		tested = append(tested, p.sections...)
 	}
-	equal(t, "sections of docs/operations in procedures()", slices.Compact(slices.Sorted(slices.Values(tested))), slices.Compact(slices.Sorted(slices.Values(documented))))
+	equal(t, "sections of the manual in procedures()", slices.Compact(slices.Sorted(slices.Values(tested))), slices.Compact(slices.Sorted(slices.Values(documented))))
 }

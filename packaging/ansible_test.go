@@ -22,7 +22,7 @@ import (
 // unattendedFile returns the code block of the manual's section on cloud-init and Ansible that begins with firstLine.
 func unattendedFile(t *testing.T, firstLine string) string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/operations/nodes.md")
+	page, err := os.ReadFile("../docs/cluster.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -250,7 +250,7 @@ main() {
 	if [ "$previous" = "$version" ] && agent_runs; then
 		echo "Stellar $version is already installed."
 	elif [ -n "$previous" ] && older "$version" "$previous"; then
-		fail "Stellar $previous is installed, which is newer than $version; see \"Going back\" in /usr/share/doc/stellar/operations/upgrade.md"
+		fail "Stellar $previous is installed, which is newer than $version; see \"Going back\" in /usr/share/doc/stellar/installation.md"
 	else
 		# An upgrade adds nothing that the operator has done without.
 		[ -n "$previous" ] || install_requirements

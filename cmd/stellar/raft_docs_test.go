@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// TestRaftCommandsAreExplained checks that one section of the operations pages names each command below `stellar raft`.
+// TestRaftCommandsAreExplained checks that one section of docs/cluster.md names each command below `stellar raft`.
 func TestRaftCommandsAreExplained(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/operations/nodes.md")
+	page, err := os.ReadFile("../../docs/cluster.md")
 	if err != nil {
 		t.Fatal(err)
 	}

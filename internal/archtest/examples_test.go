@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestReleasedExamplesCompile compiles the examples that docs/programming.md has named in the last release, unchanged,
+// TestReleasedExamplesCompile compiles the examples that the last release's manual has named, unchanged,
 // against today's packages.
 func TestReleasedExamplesCompile(t *testing.T) {
 	t.Parallel()

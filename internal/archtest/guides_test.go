@@ -18,8 +18,6 @@ func linkedPages(dir string, lines []string) (pages []string) {
 	return pages
 }
 
-const containerdGuide = "docs/guides/containerd.md"
-
 // readmeSection returns the part of the README below the second-level heading that begins with title.
 func readmeSection(t *testing.T, title string) document {
 	t.Helper()
@@ -35,33 +33,37 @@ func readmeSection(t *testing.T, title string) document {
 	return parseDocument(t, "README.md", section)
 }
 
-// TestReadmeQuotesGuides checks that each command of the README's examples is also in their guides. The homelab's guides
-// leave out sudo. The integration tests run the examples and the guides, except for the installation.
+// TestReadmeQuotesGuides checks that each command of the README's examples is also in their guides, with or without sudo.
+// The integration tests run the examples and the guides, and the tests of packaging run the installation.
 func TestReadmeQuotesGuides(t *testing.T) {
 	t.Parallel()
-	homelab := slices.Concat(readDocument(t, "docs/guides/existing-host.md").fenced, readDocument(t, "docs/proxy.md").fenced)
-	for _, command := range readmeSection(t, "From your homelab").fenced {
-		if !slices.Contains(homelab, strings.Replace(command, "sudo stellar ", "stellar ", 1)) {
-			t.Errorf("neither guide has the README's %q", command)
+	// The LAN guide's client fetches nerdctl's container, which the README does not start.
+	normalize := strings.NewReplacer("sudo stellar ", "stellar ", "client wget -qO- http://web", "client wget -qO- http://api").Replace
+	installation := readDocument(t, "docs/installation.md").fenced
+	for title, guide := range map[string]string{"From your homelab": "docs/homelab.md", "Three machines on a LAN": "docs/lan.md"} {
+		known := map[string]bool{}
+		for _, command := range slices.Concat(installation, readDocument(t, guide).fenced) {
+			known[normalize(command)] = true
 		}
-	}
-	lan := readDocument(t, containerdGuide).fenced
-	for _, command := range readmeSection(t, "Three machines on a LAN").fenced {
-		if !slices.Contains(lan, strings.Replace(command, "client wget -qO- http://web", "client wget -qO- http://api", 1)) {
-			t.Errorf("%s lacks the README's %q", containerdGuide, command)
+		for _, command := range readmeSection(t, title).fenced {
+			isComment := strings.HasPrefix(command, "#")
+			if !isComment && !known[normalize(command)] {
+				t.Errorf("%s lacks the README's %q", guide, command)
+			}
 		}
 	}
 }
 
-// TestIndex: the index leads to every page. Decisions have an index of their own.
+// TestIndex checks that an index leads to every page. The internals have their own, because no user page links to them.
 func TestIndex(t *testing.T) {
 	t.Parallel()
 	listed := slices.Concat(
 		linkedPages("docs", readDocument(t, "docs/index.md").lines),
 		linkedPages("docs/adr", readDocument(t, "docs/adr/index.md").lines))
 	for path := range documents(t) {
-		if strings.HasPrefix(path, "docs/") && path != "docs/index.md" && !slices.Contains(listed, path) {
-			t.Errorf("docs/index.md does not list %s", path)
+		isIndex := path == "docs/index.md" || path == "docs/internals/index.md"
+		if strings.HasPrefix(path, "docs/") && !isIndex && !slices.Contains(listed, path) {
+			t.Errorf("no index lists %s", path)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (l AllowList) widerThan(other AllowList) bool {
 }
 
 // restored returns the port after a restore from a backup. The port is removed if its list lost clients after the
-// backup (operations/recovery.md, "What a recovery brings back").
+// backup (docs/internals/cluster.md, "What a recovery brings back").
 func (f Forward) restored(backup Forward) Forward {
 	f.Open = f.Open && backup.Open && !backup.Clients.widerThan(f.Clients)
 	if f.Open {

@@ -149,7 +149,7 @@ func (w *World) apply(e Event) {
 		w.Forward.Void = w.Forward.Void && w.Forward.Open
 		w.voidForward(e.Node)
 		fallthrough
-	case Replace: // The new machine inherits the forwarded port, but not the laptop (operations/nodes.md).
+	case Replace: // The new machine inherits the forwarded port, but not the laptop (docs/cluster.md).
 		w.Laptop.Removed = w.Laptop.Removed || w.Laptop.Via == e.Node
 	case ChangeGrant:
 		if i := slices.Index(w.Grants, e.Grant); i >= 0 {
@@ -190,7 +190,7 @@ func (w *World) apply(e Event) {
 	w.Reelected = w.Reelected || len(w.Members(w.IsServer)) >= 3
 }
 
-// CanServe reports whether the servers can dial a node (operations/nodes.md).
+// CanServe reports whether the servers can dial a node (docs/cluster.md).
 func (w *World) CanServe(node int) bool { return w.Dialable(node) || w.SameSite(node, 0) }
 
 func (w *World) repair() {
@@ -203,7 +203,7 @@ func (w *World) repair() {
 	}
 }
 
-// restore models a restore from the backup (operations/recovery.md, "What a recovery brings back"). Newer settings are
+// restore models a restore from the backup (docs/internals/cluster.md, "What a recovery brings back"). Newer settings are
 // lost, but revoked grants and removed clients stay revoked, and an exit stays set. A network created after the backup
 // returns with allow-from none.
 func (w *World) restore() {

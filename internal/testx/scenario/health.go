@@ -23,7 +23,7 @@ func (w *World) cutOff(node int) bool {
 }
 
 // HasLeader reports whether the nodes that are not cut off are certain to have a leader. With three servers, all three
-// vote. With fewer, only the first server votes (operations/nodes.md).
+// vote. With fewer, only the first server votes (docs/cluster.md).
 func (w *World) HasLeader() bool {
 	lost := w.Members(w.IsServer, w.cutOff)
 	switch {
@@ -42,7 +42,7 @@ func (w *World) Connected(node int) bool { return w.HasLeader() && !w.cutOff(nod
 func (w *World) relayed(a, b int) bool { return !w.SameSite(a, b) && !w.Dialable(a) && !w.Dialable(b) }
 
 // linked reports whether container traffic flows between two nodes (index.md). It flows even while agents are stopped
-// (concepts.md, "When something is down"). A rebooted node, however, needs a leader to restore its routes
+// (docs/index.md, "When something is down"). A rebooted node, however, needs a leader to restore its routes
 // (reliability.md, "What is not promised").
 func (w *World) linked(a, b int) bool {
 	up := func(n int) bool { return w.On(n) && !w.Nodes[n].Unsynced }
