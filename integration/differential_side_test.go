@@ -20,7 +20,7 @@ import (
 // containers. What programs answer is written into the steps, and Docker's side proves it right.
 
 // differencesHeading precedes the manual's table of differences.
-const differencesHeading = "## Differences from Docker"
+const differencesHeading = "## With nerdctl"
 
 // secretValue is the value of a variable that no output may show.
 const secretValue = "hunter2-s3cret"
@@ -58,7 +58,7 @@ func differential(t *testing.T, file string, images []testx.Image, steps func(*e
 		}
 	})
 	if diff := cmp.Diff(transcripts[0], transcripts[1]); diff != "" {
-		t.Errorf("differences that docs/compose-nerdctl.md does not list (-docker +stellar):\n%s", diff)
+		t.Errorf("differences that docs/compose.md does not list (-docker +stellar):\n%s", diff)
 	}
 }
 
@@ -208,7 +208,7 @@ func (s *engineSide) is(what, got, want string) {
 // listed returns the side's own of two expected values. The table of differences must have a row that begins with row.
 func (s *engineSide) listed(row, docker, stellar string) string {
 	s.t.Helper()
-	wantListed(s.t, "docs/compose-nerdctl.md", differencesHeading, row)
+	wantListed(s.t, "docs/compose.md", differencesHeading, row)
 	if s.daemon != nil {
 		return docker
 	}

@@ -15,8 +15,6 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-const composeGuide = "guides/compose.md"
-
 // update gives the images new versions in place of the guide's pull, and expects its `up` to replace every container.
 // program is docker or stellar: the guides allow both.
 func (u *terminal) update(images []testx.Image, program string) {
@@ -33,34 +31,25 @@ func (u *terminal) update(images []testx.Image, program string) {
 	}
 }
 
-// tutorial holds the steps of Getting started, and the steps of the first guide that join the machines. The tests of
-// packaging cover the installation of Stellar.
-type tutorial struct {
-	installDocker, startBlog tutorialStep
-	join, publish            []tutorialStep // publish connects the network and forwards port 80
-	visit                    tutorialStep
-	addHTTPS, undo           []tutorialStep
+// blogExample holds the steps of examples/blog/README.md.
+type blogExample struct {
+	installDocker, start tutorialStep
+	publish              []tutorialStep // These steps connect the network, and forward port 80.
+	visit                tutorialStep
+	addHTTPS, undo       []tutorialStep
 }
 
-func readTutorial(t *testing.T) tutorial {
+func readBlogExample(t *testing.T) blogExample {
 	t.Helper()
-	section := func(title string) []tutorialStep { return readSection(t, "getting-started.md", title) }
-	publish := section("3. Publish")
-	tut := tutorial{
-		installDocker: section("1. Install")[0], startBlog: section("2. Start")[0],
-		join: readSection(t, existingHostGuide, "2. Join"), publish: publish[:2],
-		visit: publish[2], addHTTPS: section("4. Add HTTPS"), undo: section("Undo it"),
+	publish := readSteps(t, blogReadme, "Publish the blog", 3)
+	return blogExample{
+		installDocker: readSteps(t, blogReadme, "Prepare the machines", 1)[0],
+		start:         readSteps(t, blogReadme, "Start the blog", 1)[0],
+		publish:       publish[:2],
+		visit:         publish[2],
+		addHTTPS:      readSection(t, blogReadme, "Add HTTPS"),
+		undo:          readSection(t, blogReadme, "Undo it"),
 	}
-	const visits = 1
-	known := len(tut.untilVisit()) - len(tut.join) + visits + len(tut.addHTTPS) + len(tut.undo)
-	if all := readGuide(t, "getting-started.md"); known != len(all) {
-		t.Fatalf("the tests know %d steps of the tutorial, which has these: %+v", known, all)
-	}
-	return tut
-}
-
-func (tut tutorial) untilVisit() []tutorialStep {
-	return slices.Concat([]tutorialStep{tut.installDocker}, tut.join, []tutorialStep{tut.startBlog}, tut.publish)
 }
 
 // typeTwice is typeSteps for a user who repeats each step, from the same directory. The repetition must leave
@@ -90,16 +79,16 @@ func typeTwice(t testing.TB, steps []tutorialStep, terminals map[string][]*termi
 	}
 }
 
-// TestGettingStarted types each step of the tutorial twice, on a public server and on a machine behind a NAT, and reboots
-// both machines. It moves the blog's proxy to the server, and updates and reboots each machine. Then it replaces the
-// server by each of the two guides, moves the database, and uninstalls Stellar.
-func TestGettingStarted(t *testing.T) {
+// TestComposeGuide types each step of the example blog twice, on a public server and on a machine behind a NAT, and reboots
+// both machines. It moves the blog's proxy to the server, and updates and reboots each machine. Then it replaces a lost
+// server, moves to a new server, moves the database, and uninstalls Stellar.
+func TestComposeGuide(t *testing.T) {
 	t.Parallel()
 	r, server, home := newGuideReader(t, standIns(t)...)
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
-	tut := readTutorial(t)
+	blog := readBlogExample(t)
 	answersAt := func(u *terminal, address string) {
-		awaitBlog(u.node, strings.ReplaceAll(tut.visit.script, "192.0.2.1", address))
+		awaitBlog(u.node, strings.ReplaceAll(blog.visit.script, "192.0.2.1", address))
 	}
 	reboot := func() {
 		server.powerOff()
@@ -109,16 +98,19 @@ func TestGettingStarted(t *testing.T) {
 			u.firewalls.sh("ufw --force enable")
 		}
 	}
-	typeTwice(t, tut.untilVisit(), terminals)
+	typeTwice(t, slices.Concat([]tutorialStep{blog.installDocker}, joinSteps(t), []tutorialStep{blog.start}, blog.publish), terminals)
 	answersAt(server, "192.0.2.1")
-	typeTwice(t, tut.addHTTPS, terminals)
+	typeTwice(t, blog.addHTTPS, terminals)
 	home.cli("trace", "proxy", "app:80")
 	reboot()
 	answersAt(server, "192.0.2.1")
 
-	copyBlog := readGuide(t, composeGuide)[0]
-	server.enter(copyBlog)
-	typeSteps(t, readSection(t, composeGuide, "Split a running project"), terminals)
+	split := readSteps(t, composeGuide, "Split a project", 3)
+	makeDirectory, removeProxy, startProxy := split[0], split[1], split[2]
+	server.enter(makeDirectory)
+	home.enter(removeProxy)
+	server.types("stellar port rm 80", "stellar port rm 443")
+	server.enter(startProxy)
 	answersAt(server, "192.0.2.1")
 	server.cli("check", "--all-nodes")
 	traceBlog(server, home)
@@ -130,7 +122,8 @@ func TestGettingStarted(t *testing.T) {
 	reboot()
 	answersAt(server, "192.0.2.1")
 
-	install := []tutorialStep{tut.installDocker, copyBlog}
+	copyProject := tutorialStep{script: "cp " + home.home + "/blog/{compose.yaml,.env} .\n"}
+	install := []tutorialStep{blog.installDocker, makeDirectory, copyProject}
 	second := r.replace(server, home, install)
 	answersAt(second, "192.0.2.2")
 	third := r.move(second, install)
@@ -154,40 +147,6 @@ func TestGettingStarted(t *testing.T) {
 	}
 }
 
-// TestSplitNewProject types the guide that splits a project at its first start. The reader has typed
-// `docker compose up -d` on the server too early, and follows the guide's remedy.
-func TestSplitNewProject(t *testing.T) {
-	t.Parallel()
-	_, server, home := newGuideReader(t, standIns(t)...)
-	tut := readTutorial(t)
-	typeSteps(t, tut.join, map[string][]*terminal{"on the server": {server}, "at home": {home}})
-	home.enter(tutorialStep{script: strings.TrimSuffix(tut.startBlog.script, "docker compose up -d\n")})
-	server.enter(readGuide(t, composeGuide)[0])
-
-	steps := readSection(t, composeGuide, "Split a new project")
-	home.enter(steps[0])
-	server.enter(tutorialStep{script: "docker compose up -d\nstellar compose down app db\n"})
-	server.enter(steps[1])
-	if names := server.docker("ps", "-a", "--format", "{{.Names}}"); names != "blog-proxy-1" {
-		t.Errorf("after the guide's remedy the server has %s", names)
-	}
-	awaitBlog(server.node, tut.visit.script)
-}
-
-// TestGettingStartedUndone types the tutorial's last steps, which must leave neither a container nor a forwarded port.
-func TestGettingStartedUndone(t *testing.T) {
-	t.Parallel()
-	_, server, home := newGuideReader(t, standIns(t)...)
-	tut := readTutorial(t)
-	typeSteps(t, slices.Concat(tut.untilVisit(), tut.addHTTPS, tut.undo), map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}})
-	if left := home.docker("ps", "-aq"); left != "" {
-		t.Errorf("the containers %s are left", left)
-	}
-	if ports := server.cli("port", "ls"); strings.Contains(ports, "/tcp") {
-		t.Errorf("ports are left:\n%s", ports)
-	}
-}
-
 // traceBlog traces from the split blog's proxy to the home machine. Behind ufw, trace finds nothing while the
 // app runs. For a container that keeps crashing it names that cause alone, with a command that shows why.
 func traceBlog(server, home *terminal) {
@@ -207,10 +166,9 @@ func traceBlog(server, home *terminal) {
 	home.docker("rm", "-f", "crashing")
 }
 
-// uninstall types the numbered steps of the guide for uninstalling. Each terminal is in a project's directory.
+// uninstall types the steps that remove Stellar from all machines. Each terminal is in a project's directory.
 // keeper is the machine that keeps the project: home or server.
 func uninstall(home, server, keeper *terminal) {
-	const guide = "guides/uninstall.md"
 	t, other := home.t, home
 	if keeper == home {
 		other = server
@@ -219,7 +177,7 @@ func uninstall(home, server, keeper *terminal) {
 		"on each machine": {home, server}, "on the server": {server},
 		"on the machine that keeps the project": {keeper}, "on each machine that gives up the project": {other},
 	}
-	for _, step := range slices.Concat(readSection(t, guide, "2."), readSection(t, guide, "3."), readSection(t, guide, "4.")) {
+	for _, step := range readSection(t, "installation.md", "Uninstall") {
 		if step.script == "sudo apt purge stellar\n" {
 			home.node.purge()
 			server.node.purge()
@@ -229,17 +187,20 @@ func uninstall(home, server, keeper *terminal) {
 	}
 }
 
+// joinProxy starts the blog's proxy on a new server. The guides ask for that in words.
+const joinProxy = "stellar compose up -d --join proxy"
+
 // replace backs the server up, loses it, and returns its replacement.
 func (r *guideReader) replace(server, home *terminal, install []tutorialStep) *terminal {
-	const guide = "guides/replace-server.md"
-	typeSteps(server.t, readSection(server.t, guide, "Back up"), map[string][]*terminal{"on the server": {server}, "at home": {home}})
+	typeSteps(server.t, readSection(server.t, clusterGuide, "Back up"), map[string][]*terminal{"on the server": {server}, "at home": {home}})
 	server.powerOff()
 	next := r.machine("second", 2)
 	for _, step := range install {
 		next.enter(step)
 	}
-	steps := readSection(server.t, guide, "If the server is lost")
+	steps := readSection(server.t, clusterGuide, "Replace a lost server")
 	typeSteps(server.t, steps, map[string][]*terminal{"on the new server": {next}, "at home": {home}})
+	next.types(joinProxy)
 	next.node.awaitRestored()
 	next.eventually("the lost proxy has left DNS", func() error {
 		if out := next.cli("dns", "query", "proxy", "--network", "blog-front"); strings.Count(out, "10.79.") != 1 {
@@ -253,7 +214,7 @@ func (r *guideReader) replace(server, home *terminal, install []tutorialStep) *t
 // move returns the server to which the cluster has moved from the second one. The blog's app stands for the target
 // of the guide's port. The reader overlooks the command that switches the port, so the old server's leave has to.
 func (r *guideReader) move(old *terminal, install []tutorialStep) *terminal {
-	steps := readSection(old.t, "guides/replace-server.md", "Move to a new server")
+	steps := readSteps(old.t, clusterGuide, "Move to a new server", 3)
 	confirm := strings.NewReplacer("192.0.2.1", "192.0.2.2", "git:22", "app:80", "agent reset", "agent reset --yes",
 		"cluster leave", "cluster leave --yes 2>&1")
 	for i := range steps {
@@ -265,11 +226,13 @@ func (r *guideReader) move(old *terminal, install []tutorialStep) *terminal {
 		next.enter(step)
 	}
 	old.enter(tutorialStep{script: "sudo stellar port add 2222 app:80\n"})
-	terminals, retire := map[string][]*terminal{"on the new server": {next}, "on the old server": {old}}, len(steps)-1
-	typeSteps(old.t, steps[:retire], terminals)
+	join, addPort, retire := steps[0], steps[1], steps[2]
+	next.enter(join)
+	next.types(joinProxy)
+	next.enter(addPort)
 	r.awaitApp(old, "192.0.2.2:2222")
-	steps[retire].output = "…the forwarded port 2222/tcp to app:80 in network blog-front; port 2222/tcp of node " + next.name + " stays"
-	typeSteps(old.t, steps[retire:], terminals)
+	retire.output = "…the forwarded port 2222/tcp to app:80 in network blog-front; port 2222/tcp of node " + next.name + " stays"
+	old.enter(retire)
 	old.cutPower()
 	r.awaitApp(next, "192.0.2.3:2222")
 	next.cli("port", "rm", "2222")
@@ -288,15 +251,36 @@ func (r *guideReader) awaitApp(server *terminal, address string) {
 	})
 }
 
-// moveDatabase moves the database and a file in its volume to the third server.
+// moveDatabase moves the database to the third server. A private file in its volume must keep its owner and its mode, and
+// compose must accept the volume as its own. A second copy must change nothing.
 func moveDatabase(home, server *terminal) {
-	t, steps := home.t, readSection(home.t, composeGuide, "Move a service")
-	steps[0].script = strings.ReplaceAll(steps[0].script, "192.0.2.1", "192.0.2.3")
-	home.docker("exec", "blog-db-1", "sh", "-c", "echo post >/var/lib/mysql/row")
-	typeSteps(t, steps, map[string][]*terminal{"at home": {home}, "on the server": {server}})
-	if row, left := server.docker("exec", "blog-db-1", "cat", "/var/lib/mysql/row"), home.docker("ps", "-a", "--format", "{{.Names}}"); row != "post" || left != "blog-app-1" {
-		t.Errorf("after the move the database has %q, and home has %s", row, left)
+	t, steps := home.t, readSteps(home.t, composeGuide, "Move a service", 2)
+	send, receive := steps[0], steps[1]
+	send.script = strings.ReplaceAll(send.script, "192.0.2.1", "192.0.2.3")
+	inVolume := func(u *terminal, script string) string {
+		return u.docker("exec", "-w", "/var/lib/mysql", "blog-db-1", "sh", "-ec", script)
 	}
+	inVolume(home, "echo post >row; chown 1234 row; chmod 600 row; echo old >state")
+
+	home.enter(send)
+	if r := server.try(receive); r.code != 0 || regexp.MustCompile(`(?i)volume.*already exists`).MatchString(r.String()) {
+		t.Fatalf("%s%v", receive.script, r)
+	}
+	if row := inVolume(server, "echo $(cat row) $(stat -c '%u %a' row)"); row != "post 1234 600" {
+		t.Errorf("after the move the file's content, owner and mode are %q", row)
+	}
+	if left := home.docker("ps", "-a", "--format", "{{.Names}}"); left != "blog-app-1" {
+		t.Errorf("after the move home has %s", left)
+	}
+
+	inVolume(server, "echo newer >state")
+	send.script = strings.TrimPrefix(send.script, "stellar compose down db\n")
+	home.enter(send)
+	server.enter(receive)
+	if state := inVolume(server, "cat state"); state != "newer" {
+		t.Errorf("a second copy has replaced the server's data with %q", state)
+	}
+	home.docker("volume", "rm", "blog_database")
 }
 
 // awaitBlog runs script on the internet until the answer has come through all three containers.

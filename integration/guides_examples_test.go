@@ -15,87 +15,123 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestGuidesForMoreProjects types the guides for the shared proxy, with the real Caddy, and for forwarded ports.
-// Its reader has followed the tutorial. At the end the proxy runs without Stellar.
-func TestGuidesForMoreProjects(t *testing.T) {
+// TestExampleGuides runs three proxies on one cluster, one after the other: a Caddy that the home had before Stellar, the
+// example blog, and examples/proxy on the server. It then types the recipes for forwarded ports. At the end the server's
+// proxy runs without Stellar.
+func TestExampleGuides(t *testing.T) {
 	t.Parallel()
-	r, server, home := newGuideReader(t, standIns(t)...)
-	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
-	tut := readTutorial(t)
-	typeSteps(t, append(tut.untilVisit(), tut.addHTTPS...), terminals)
-	awaitBlog(server.node, tut.visit.script)
+	h := &guideHomelab{t: t}
+	h.reader, h.server, h.home = newGuideReader(t, standIns(t)...)
+	h.startCaddyAtHome()
+	h.joinMachines()
+	h.publishCaddyAndUndo()
+	h.publishBlogAndUndo()
+	h.startProxyExample()
+	h.server.cli("check", "--all-nodes")
 
-	server.daemon.load(programImage(t, "caddy:2", "caddy", "run", "--config", "/etc/caddy/Caddyfile"))
-	for _, u := range []*terminal{home, server} {
-		u.daemon.load(scriptImage(t, "docker.io/library/nginx:alpine",
-			`mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho; echo $REMOTE_ADDR\n' >/tmp/cgi-bin/index.cgi; chmod +x /tmp/cgi-bin/index.cgi; exec httpd -f -p 0.0.0.0:80 -h /tmp`))
-	}
-	steps := readSection(t, newProxyGuide, "Caddy, by names")
-	if len(steps) != 5 {
-		t.Fatalf("the proxy's guide has other steps than this test types: %+v", steps)
-	}
-	start, wiki, startWiki, blog, startBlog := steps[0], steps[1], steps[2], steps[3], steps[4]
-	server.enter(readGuide(t, newProxyGuide)[0]) // It removes the forwarded ports.
-	start.script = "export CADDY_OPTION=local_certs\n" + start.script
-	server.enter(start)
-	home.saveProject("wiki", wiki.script)
-	home.enter(startWiki)
-	home.connectBlog(blog.script)
-	home.enter(startBlog)
-
-	proxies := netip.MustParsePrefix("172.16.0.0/12")                                                       // The guide promises that apps see the proxy in this range.
-	seesProxy := func(page string) bool { addr, _ := netip.ParseAddr(page); return proxies.Contains(addr) } // no prefix contains an invalid address
-	r.awaitSite(server, "wiki", seesProxy)
-	r.awaitSite(server, "blog", regexp.MustCompile(`^app db [0-9a-f]{32}$`).MatchString)
-
-	server.cli("check", "--all-nodes")
-
-	r.forwardPorts(server, home)
-	r.forwardToDevice(t, server, home)
-
-	server.saveProject("wiki", wiki.script)
-	server.enter(startWiki)
-	server.enter(tutorialStep{script: "cd ~/proxy\n"})
-	uninstall(home, server, server)
-	caddy := readSection(t, "guides/uninstall.md", "If you use the example's Caddy")
-	if err := os.WriteFile(filepath.Join(server.dir, "Caddyfile"), []byte("{\nlocal_certs\n}\n"+caddy[0].script), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	server.enter(caddy[1])
-	r.awaitSite(server, "wiki", seesProxy)
+	h.reader.forwardPorts(h.server, h.home)
+	h.reader.forwardToDevice(t, h.server, h.home)
+	h.keepProxyWithoutStellar()
 }
 
 // caddyAtHome is a compose file with the real Caddy, which has the service name of Nginx Proxy Manager, and two apps.
 const caddyAtHome = composeServer + `
 services:
   app:
-    image: caddy:2
+    image: caddy:home
     ports: ["80:80", "443:443"]
     volumes: ["./Caddyfile:/etc/caddy/Caddyfile:ro"]
   notes: {<<: *server, environment: {WHO: notes}}
   photos: {<<: *server, environment: {WHO: photos}}
 `
 
-// TestProxyGuideWithCaddy forwards the server's ports to a Caddy at home, by its container's name. The guide's
-// Caddyfile must keep the internet out of the private app, and admit the LAN.
-func TestProxyGuideWithCaddy(t *testing.T) {
-	t.Parallel()
-	h := &guideHomelab{t: t}
-	h.reader, h.server, h.home = newGuideReader(t)
-	h.home.daemon.load(programImage(t, "docker.io/library/caddy:2", "caddy", "run", "--config", "/etc/caddy/Caddyfile"))
-	const publicSite = "{\nlocal_certs\n}\nnotes.example.com {\nreverse_proxy notes:80\n}\n"
-	privateSite := readSection(t, proxyGuide, "Caddy and Nginx Proxy Manager")[0].script
-	h.home.saveProject("sites", caddyAtHome)
-	writeEngineFile(t, filepath.Join(h.home.home, "sites", "Caddyfile"), publicSite+privateSite)
-	h.home.enter(tutorialStep{script: "cd ~/sites && docker compose up -d\n"})
-	h.lanGets("photos", "photos")
+// caddyImage has the real Caddy.
+func caddyImage(t *testing.T, name string) testx.Image {
+	return programImage(t, name, "caddy", "run", "--config", "/etc/caddy/Caddyfile")
+}
 
-	h.joinMachines()
+// startCaddyAtHome starts a Caddy on plain Docker, with a public site and the private site of the homelab's guide.
+func (h *guideHomelab) startCaddyAtHome() {
+	h.home.daemon.load(caddyImage(h.t, "docker.io/library/caddy:home"))
+	const publicSite = "{\nlocal_certs\n}\nnotes.example.com {\nreverse_proxy notes:80\n}\n"
+	privateSite := readSteps(h.t, homelabGuide, "Caddy and Nginx Proxy Manager", 1)[0].script
+	h.home.saveProject("sites", caddyAtHome)
+	writeEngineFile(h.t, filepath.Join(h.home.home, "sites", "Caddyfile"), publicSite+privateSite)
+	h.home.types("cd ~/sites && docker compose up -d")
+	h.lanGets("photos", "photos")
+}
+
+// publishCaddyAndUndo forwards the server's ports to the Caddy at home, by its container's name. The private site must
+// keep the internet out, and admit the LAN. Then the ports and the project are removed.
+func (h *guideHomelab) publishCaddyAndUndo() {
 	h.home.cli("docker", "connect", "sites_default", "--yes")
-	forward := readSection(t, proxyGuide, "Forward the ports")
+	forward := readSection(h.t, homelabGuide, "Forward the ports")
 	h.follow(tutorialStep{where: forward[0].where, script: strings.ReplaceAll(forward[0].script, "traefik", "sites-app-1")})
 	h.visit(forward[1], "notes", "Forbidden")
 	h.lanGets("photos", "photos")
+
+	h.follow(readSection(h.t, homelabGuide, "Undo it")[0])
+	h.home.types("docker compose down", "stellar service forget sites")
+}
+
+// publishBlogAndUndo types the example blog. Its last steps must leave neither a container nor a forwarded port.
+func (h *guideHomelab) publishBlogAndUndo() {
+	blog := readBlogExample(h.t)
+	h.follow(slices.Concat([]tutorialStep{blog.start}, blog.publish, blog.addHTTPS)...)
+	awaitBlog(h.server.node, blog.visit.script)
+
+	h.follow(blog.undo...)
+	if left := h.home.docker("ps", "-aq"); left != "" {
+		h.t.Errorf("the containers %s are left", left)
+	}
+	if ports := h.server.cli("port", "ls"); strings.Contains(ports, "/tcp") {
+		h.t.Errorf("ports are left:\n%s", ports)
+	}
+}
+
+// startProxyExample starts examples/proxy on the server with the real Caddy, and adds the wiki and the blog at home.
+func (h *guideHomelab) startProxyExample() {
+	h.server.daemon.load(caddyImage(h.t, "caddy:2"))
+	start := readSteps(h.t, proxyReadme, "Start the proxy", 1)[0]
+	start.script = "export CADDY_OPTION=local_certs\n" + start.script
+	h.server.enter(start)
+
+	h.home.startExampleWiki()
+	steps := readSteps(h.t, proxyReadme, "Add the blog", 2)
+	networks, restart := steps[0], steps[1]
+	h.home.connectBlog(networks.script)
+	h.home.enter(restart)
+
+	h.reader.awaitSite(h.server, "wiki", inDockersRange)
+	h.reader.awaitSite(h.server, "blog", regexp.MustCompile(`^app db [0-9a-f]{32}$`).MatchString)
+}
+
+// startExampleWiki starts the wiki of examples/proxy. Its page is the address of the proxy.
+func (u *terminal) startExampleWiki() {
+	u.daemon.load(scriptImage(u.t, "docker.io/library/nginx:alpine",
+		`mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho; echo $REMOTE_ADDR\n' >/tmp/cgi-bin/index.cgi; chmod +x /tmp/cgi-bin/index.cgi; exec httpd -f -p 0.0.0.0:80 -h /tmp`))
+	steps := readSteps(u.t, proxyReadme, "Add a project", 2)
+	file, start := steps[0], steps[1]
+	u.saveProject("wiki", file.script)
+	u.enter(start)
+}
+
+// inDockersRange reports whether text is an address of the range in which the apps of examples/proxy must see the proxy.
+func inDockersRange(text string) bool {
+	addr, err := netip.ParseAddr(text)
+	return err == nil && netip.MustParsePrefix("172.16.0.0/12").Contains(addr)
+}
+
+// keepProxyWithoutStellar starts the wiki on the server, uninstalls Stellar, and gives Caddy its plain configuration.
+func (h *guideHomelab) keepProxyWithoutStellar() {
+	h.server.startExampleWiki()
+	h.server.types("cd ~/proxy")
+	uninstall(h.home, h.server, h.server)
+	steps := readSteps(h.t, proxyReadme, "Without Stellar", 2)
+	sites, restart := steps[0], steps[1]
+	writeEngineFile(h.t, filepath.Join(h.server.dir, "Caddyfile"), "{\nlocal_certs\n}\n"+sites.script)
+	h.server.enter(restart)
+	h.reader.awaitSite(h.server, "wiki", inDockersRange)
 }
 
 // scriptImage is busybox under another name, with a script as its program.
@@ -106,7 +142,7 @@ func scriptImage(t testing.TB, name, script string) testx.Image {
 	return img
 }
 
-// connectBlog edits the blog's file as the proxy's guide says, with the lines of its excerpt.
+// connectBlog edits the blog's file as examples/proxy says, with the lines of its excerpt.
 func (u *terminal) connectBlog(excerpt string) {
 	u.t.Helper()
 	file, err := os.ReadFile(filepath.Join(u.home, "blog", "compose.yaml"))
@@ -130,7 +166,7 @@ func (r *guideReader) awaitSite(server *terminal, name string, expected func(pag
 	})
 }
 
-// forwardPorts types that guide, and connects to the TCP port from the internet before it is removed.
+// forwardPorts types the recipe for forwarded ports, and connects to the TCP port from the internet before it is removed.
 func (r *guideReader) forwardPorts(server, home *terminal) {
 	steps := readSection(home.t, "networks.md", "Forwarded ports")
 	game := testx.MustProbe(home.t).WithLabels("docker.io/factoriotools/factorio:stable", nil)

@@ -9,32 +9,30 @@ import (
 	"testing"
 )
 
-// TestGuidesForExistingHost runs the guides' commands for a user whose home machine already runs Traefik and
+// TestHomelabGuide runs the guide's commands for a user whose home machine already runs Traefik and
 // PostgreSQL. The user types the README's example, undoes it and connects the network again, all without a restart.
 // The user then publishes the apps, splits a project across machines, starts a second Traefik, and removes Stellar.
-// After each guide, the app must still show the database row that was stored at the start.
-func TestGuidesForExistingHost(t *testing.T) {
+// After each step, the app must still show the database row that was stored at the start.
+func TestHomelabGuide(t *testing.T) {
 	t.Parallel()
 	h := newGuideHomelab(t)
 	h.connectWithoutRestart()
 	h.forwardProxyPorts()
 	h.followDiagnoseGuide()
 	h.connectTraefikToDiscovery()
-	h.splitByProfiles("10.")
+	h.splitByProfiles()
 	h.startTraefikOnServer()
 	h.removeStellar()
 }
 
-// connectWithoutRestart types the README's example and undoes it. It then connects the network as the guide for an
-// existing host does.
+// connectWithoutRestart types the README's example and undoes it. It then connects the network as the guide does.
 func (h *guideHomelab) connectWithoutRestart() {
 	const identity = "{{.Id}} {{.State.StartedAt}} {{json .NetworkSettings}}"
 	before := h.homeContainers(identity)
 	h.followReadme()
 	h.lanGets("notes", "first note for 192.168.1.1 via 172.")
 
-	h.follow(readSection(h.t, proxyGuide, "Undo it")...)
-	h.follow(readSection(h.t, existingHostGuide, "Undo it")...)
+	h.follow(readSection(h.t, homelabGuide, "Undo it")...)
 	h.lanGets("notes", "first note for 192.168.1.1 via 172.")
 	h.server.refuses(4, "stellar docker connect", "port", "add", "80", "traefik")
 	h.server.cli("check", "--all-nodes")
@@ -56,11 +54,11 @@ func (h *guideHomelab) connectTraefikToDiscovery() {
 	h.internetGets("photos", "Forbidden")
 }
 
-// startTraefikOnServer starts a second Traefik on the server. This Traefik must serve only the apps in the network
+// startTraefikOnServer starts examples/traefik on the server. This Traefik must serve only the apps in the network
 // named "public", even though apps in other networks have Traefik labels too.
 func (h *guideHomelab) startTraefikOnServer() {
-	h.follow(readGuide(h.t, newProxyGuide)[0]) // It removes the forwarded ports.
-	steps := readSection(h.t, newProxyGuide, "Traefik, by labels")
+	h.server.types("stellar port rm 80", "stellar port rm 443")
+	steps := readGuide(h.t, traefikReadme)
 	if err := os.WriteFile(filepath.Join(h.server.home, "offline.yaml"), []byte(offlineTraefikExample(h.server.node)), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
@@ -87,9 +85,9 @@ func (h *guideHomelab) removeStellar() {
 	h.lanGets("photos", "photos")
 }
 
-// followDiagnoseGuide types the blocks of the guide for diagnosis on the healthy home machine.
+// followDiagnoseGuide types the commands of the page on troubleshooting, on the healthy home machine.
 func (h *guideHomelab) followDiagnoseGuide() {
-	for _, step := range readGuide(h.t, "guides/diagnose.md") {
+	for _, step := range readSection(h.t, "troubleshooting.md", "Find the cause") {
 		h.home.enter(step)
 	}
 	h.home.cli("dns", "query", "--container", "traefik", "photos")

@@ -111,7 +111,7 @@ networks: {proxy: {external: true}}
 const homelabVisitor = "192.0.2.254"
 
 // guideHomelab is a test setup with the two machines that the guides use: a public server and a home machine. The home
-// machine initially runs the compose projects of docs/guides/existing-host.md on plain Docker.
+// machine initially runs the compose projects of docs/homelab.md on plain Docker.
 type guideHomelab struct {
 	t            *testing.T
 	reader       *guideReader

@@ -35,6 +35,16 @@ func readSection(t testing.TB, name, title string) []tutorialStep {
 	return steps
 }
 
+// readSteps is readSection for a test that picks the steps by their position. The section must have count steps.
+func readSteps(t testing.TB, name, title string, count int) []tutorialStep {
+	t.Helper()
+	steps := readSection(t, name, title)
+	if len(steps) != count {
+		t.Fatalf("the test types %d steps of the section %q in docs/%s, which has these: %+v", count, title, name, steps)
+	}
+	return steps
+}
+
 func readPage(t testing.TB, name string) string {
 	t.Helper()
 	page, err := os.ReadFile("../docs/" + name)
@@ -70,6 +80,9 @@ func parseSteps(t testing.TB, page string) (steps []tutorialStep) {
 func showsOutput(out, want string) bool {
 	for line := range strings.Lines(want) {
 		pattern := strings.ReplaceAll(strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +"), "…", ".*")
+		if strings.HasPrefix(line, " ") {
+			pattern = " +" + pattern
+		}
 		if !regexp.MustCompile("(?m)^" + pattern + "$").MatchString(out) {
 			return false
 		}

@@ -88,7 +88,7 @@ type guideReader struct {
 	site            *lanSite // of the machine at home
 }
 
-// newGuideReader starts the two machines of the tutorial. Each machine's Docker has busybox and the given images.
+// newGuideReader starts the two machines of the guides. Each machine's Docker has busybox and the given images.
 func newGuideReader(t *testing.T, images ...testx.Image) (r *guideReader, server, home *terminal) {
 	t.Helper()
 	need.Programs(t, "curl", "openssl")

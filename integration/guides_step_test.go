@@ -5,26 +5,38 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/testx"
 )
 
+// These are the pages that the tests type, relative to docs/.
 const (
-	existingHostGuide = "guides/existing-host.md"
-	proxyGuide        = "proxy.md"
-	gitGuide          = "guides/git.md"
-	newProxyGuide     = "guides/new-proxy.md"
+	homelabGuide = "homelab.md"
+	devicesGuide = "devices.md"
+	composeGuide = "compose.md"
+	traefikGuide = "traefik.md"
+	clusterGuide = "cluster.md"
+
+	blogReadme    = "../examples/blog/README.md"
+	proxyReadme   = "../examples/proxy/README.md"
+	traefikReadme = "../examples/traefik/README.md"
 )
 
-// joinMachines types the second step of the first guide. The tests in packaging/ cover step 1, which installs Stellar.
+// joinSteps returns the steps that form the cluster. The tests in packaging/ type the step before them, which joins the
+// group stellar.
+func joinSteps(t testing.TB) []tutorialStep {
+	t.Helper()
+	return readSteps(t, homelabGuide, "Join the machines", 3)[1:]
+}
+
 func (h *guideHomelab) joinMachines() {
-	h.follow(readSection(h.t, existingHostGuide, "2. Join the machines")...)
+	h.follow(joinSteps(h.t)...)
 }
 
 func (h *guideHomelab) connectProxyNetwork() {
-	h.follow(readSection(h.t, existingHostGuide, "3. Connect a network")...)
-	h.follow(readSection(h.t, existingHostGuide, "4. Check")...)
+	h.follow(readSection(h.t, homelabGuide, "Connect a network")...)
 }
 
 // followReadme types the README's example, from the step after the installation to the visit of the site.
@@ -56,12 +68,13 @@ func (h *guideHomelab) visit(step tutorialStep, prefixes ...string) {
 
 // forwardProxyPorts restricts the app photos to the LAN, and forwards the server's public ports to Traefik at home.
 func (h *guideHomelab) forwardProxyPorts() {
-	restrict, forward := readSection(h.t, proxyGuide, "Restrict private apps"), readSection(h.t, proxyGuide, "Forward the ports")
+	restrict, forward := readSteps(h.t, homelabGuide, "Restrict private apps", 3), readSteps(h.t, homelabGuide, "Forward the ports", 2)
 	labels, restart, openPorts, visit := restrict[0], restrict[1], forward[0], forward[1]
 	h.addPhotosLabels(labels.script)
 	h.follow(restart, openPorts)
 	h.visit(visit, "first note for "+homelabVisitor+" via 172.", "Forbidden")
 	h.lanGets("photos", "photos")
+	h.follow(readSection(h.t, homelabGuide, "See what is public")...)
 }
 
 func (h *guideHomelab) addPhotosLabels(excerpt string) {
@@ -77,52 +90,28 @@ func (h *guideHomelab) restrictNAS() {
 	if r := h.server.output(h.server.command("/", binary, strings.Fields(preview)[1:]...)); r.code != 0 || !strings.Contains(r.String(), "nas@file") {
 		h.t.Errorf("%s does not show the router of the NAS: %v", preview, r)
 	}
-	h.home.addToFile("traefik/dynamic/routers.yaml", readSection(h.t, proxyGuide, "Restrict private apps")[2].script)
+	h.home.addToFile("traefik/dynamic/routers.yaml", readSection(h.t, homelabGuide, "Restrict private apps")[2].script)
 	h.internetGets("nas", "Forbidden")
 	h.lanGets("nas", "nas")
 }
 
-// followTraefikGuide types the guide for Traefik's labels. The function save must write Traefik's compose file, with
-// the guide's settings in place of Docker's socket.
+// followTraefikGuide types the steps that give Traefik the labels of all machines. The function save must write Traefik's
+// compose file, with the guide's settings in place of Docker's socket.
 func (h *guideHomelab) followTraefikGuide(save func(settings string)) {
-	steps := readGuide(h.t, "guides/traefik.md")
+	steps := readSteps(h.t, traefikGuide, "Read the labels of all machines", 3)
 	enable, settings, restart := steps[0], steps[1], steps[2]
 	h.follow(enable)
 	save(strings.ReplaceAll(settings.script, "/run/stellar", filepath.Join(h.home.node.dir, "run")))
 	h.follow(restart)
 }
 
-// splitByProfiles types the guide for git. Afterwards the app must see Traefik under an address that begins with via.
-func (h *guideHomelab) splitByProfiles(via string) {
-	untilMove, _, _ := strings.Cut(readPage(h.t, gitGuide), "\n## Move another service") // TestGitGuideMovesVolume types the rest.
-	steps := parseSteps(h.t, untilMove)
-	h.home.addToProject("notes", steps[0].script)
-	deploy := steps[len(steps)-1]
-	h.follow(steps[1 : len(steps)-1]...)
-	h.internetGets("notes", "first note for "+homelabVisitor+" via "+via)
+// guidePhone is the phone's address in the guide's example.
+const guidePhone = "10.64.0.2"
 
-	h.home.addToProject("notes", "services: {app: {environment: {RELEASE: 'v2 '}}}")
-	h.home.enter(tutorialStep{script: "git commit -am v2\ngit push\n"})
-	h.follow(deploy)
-	h.internetGets("notes", "v2 first note")
-	if names := h.server.docker("ps", "-a", "--filter", "name=notes", "--format", "{{.Names}}"); names != "notes-app-1" {
-		h.t.Errorf("the server has the containers %q of the project, want only the app", names)
-	}
-	if id := h.home.docker("ps", "-aq", "--filter", "name=notes-app"); id != "" {
-		h.t.Error("the app is still at home")
-	}
-	h.server.cli("check", "--all-nodes")
-}
-
-const (
-	laptopGuide = "guides/laptop.md"
-	// guidePhone is the phone's address in the guide's example.
-	guidePhone = "10.64.0.2"
-)
-
-// addLaptop types the step that adds the laptop, and connects the laptop from the internet.
-func (h *guideHomelab) addLaptop(step tutorialStep) *laptop {
-	h.follow(step)
+// addLaptop types the steps that add a phone and a laptop, removes the phone, and connects the laptop from the internet.
+func (h *guideHomelab) addLaptop() *laptop {
+	h.follow(readSection(h.t, devicesGuide, "Add a laptop or a phone")...)
+	h.server.enter(tutorialStep{script: "stellar client rm phone\n"})
 	return h.connectDevice("wg.conf")
 }
 
@@ -134,10 +123,11 @@ func (h *guideHomelab) connectDevice(file string) *laptop {
 	return newLaptop(h.t, host, config)
 }
 
-// admitDevice adds the device's address to the middleware, as the guide's third step does, and opens the private app.
-func (h *guideHomelab) admitDevice(device *laptop) {
-	steps := readSection(h.t, laptopGuide, "3.")
-	labels, restart := steps[0], steps[1]
+// openPrivateApp leads the private app's name to Traefik, adds the device's address to the middleware, and opens the app.
+func (h *guideHomelab) openPrivateApp(device *laptop) {
+	steps := readSteps(h.t, devicesGuide, "Open a private app", 3)
+	grantAndRecord, labels, restart := steps[0], steps[1], steps[2]
+	h.follow(grantAndRecord)
 	h.addPhotosLabels(strings.ReplaceAll(labels.script, guidePhone, device.addr))
 	h.follow(restart)
 	h.phoneGets(device, "photos", "photos")
@@ -154,11 +144,6 @@ func (h *guideHomelab) phoneGets(phone *laptop, site, prefix string) {
 		return checkPage(phone.host, address, site, prefix)
 	})
 }
-
-const (
-	nasGuide         = "external-services.md"
-	moveTraefikGuide = "guides/move-traefik.md"
-)
 
 // fileProviderRouters and fileProviderAddresses are the file provider of a Traefik that runs at home.
 const (
@@ -212,16 +197,36 @@ func (h *guideHomelab) useDiscoverySocket() {
 
 // addExternalServices adds the NAS and the host's program as their guide does, with the ufw rule that `check` prints.
 func (h *guideHomelab) addExternalServices() {
-	h.follow(readSection(h.t, nasGuide, "Add the NAS")...)
-	h.follow(readSection(h.t, nasGuide, "A program of the host")...)
+	h.follow(readSection(h.t, devicesGuide, "Add a NAS")[0])
+	h.follow(readSection(h.t, devicesGuide, "Add a program of the host")...)
 	closed := h.home.awaitFinding(cause.HostFilter, "external service assistant")
 	h.home.enter(tutorialStep{script: hintedCommands(closed.Mend)[h.home.name] + "\n"})
 }
 
-// nameExternalServices types the guide's first step, which replaces the addresses in the file provider.
+// openNAS types the grant for the NAS, and then the guide's curl on the device. The device's namespace has no
+// resolv.conf, so curl is told what the device's DNS server answers.
+func (h *guideHomelab) openNAS(device *laptop) {
+	steps := readSteps(h.t, devicesGuide, "Add a NAS", 3)
+	grant, visit := steps[1], steps[2]
+	h.follow(grant)
+	h.server.eventually("the laptop opens the NAS", func() error {
+		const name = "nas.proxy.stellar.internal"
+		address, err := device.resolve(name)
+		if err != nil {
+			return err
+		}
+		flags := " -sS --noproxy '*' -m 10 --connect-to " + name + "::" + address + ":"
+		page, err := device.host.Output("sh", "-c", strings.TrimSpace(visit.script)+flags)
+		if err == nil && page != "nas" {
+			return fmt.Errorf("the page is %q", page)
+		}
+		return err
+	})
+}
+
+// nameExternalServices replaces the addresses in Traefik's file provider with the guide's names, and restarts Traefik.
 func (h *guideHomelab) nameExternalServices() {
-	steps := readSection(h.t, moveTraefikGuide, "1.")
-	names, restart := steps[0], steps[1]
+	names := readSection(h.t, traefikGuide, "Move Traefik to the server")[0]
 	h.saveFileProvider("services.yaml", names.script)
-	h.follow(restart)
+	h.home.enter(tutorialStep{script: "cd ~/traefik && docker compose restart\n"})
 }

@@ -11,10 +11,10 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// TestMoveTraefikToServer types the guide that moves a real Traefik from home to the server, with ufw on both machines.
+// TestTraefikGuide types the guide that moves a real Traefik from home to the server, with ufw on both machines.
 // Traefik must then serve a container, a LAN device and a program of the home's host, also while both agents are
 // stopped, and after a reboot of each machine.
-func TestMoveTraefikToServer(t *testing.T) {
+func TestTraefikGuide(t *testing.T) {
 	t.Parallel()
 	h := &guideHomelab{t: t}
 	h.reader, h.server, h.home = newGuideReader(t)
@@ -22,18 +22,19 @@ func TestMoveTraefikToServer(t *testing.T) {
 	h.startPhotos()
 	h.addFileProvider()
 	h.joinMachines()
-	h.follow(readSection(t, existingHostGuide, "3. Connect a network")...)
-	h.follow(readSection(t, proxyGuide, "Forward the ports")[0])
+	h.follow(readSection(t, homelabGuide, "Connect a network")[0])
+	h.follow(readSection(t, homelabGuide, "Forward the ports")[0])
 	h.allSitesAnswer()
 
 	h.addExternalServices()
 	h.useDiscoverySocket()
 	h.nameExternalServices()
 	h.allSitesAnswer()
-	h.copyTraefikToServer()
+	move := readSteps(t, traefikGuide, "Move Traefik to the server", 5)
+	send, start, removePorts, removeOldTraefik := move[1], move[2], move[3], move[4]
+	h.follow(send, h.withServerSocket(start))
 	h.allSitesAnswer()
-	h.follow(readSection(t, moveTraefikGuide, "3.")...)
-	h.follow(readSection(t, moveTraefikGuide, "4.")...)
+	h.follow(removePorts, removeOldTraefik)
 	h.allSitesAnswer()
 	h.server.tracesToTarget("traefik", "nas:5000")
 	h.discoveryOmitsExternalServices()
@@ -63,13 +64,12 @@ func (h *guideHomelab) allSitesAnswer() {
 	}
 }
 
-// copyTraefikToServer types the guide's second step. The tests' nodes have different run directories, so the copy's mount
-// must be changed before it starts.
-func (h *guideHomelab) copyTraefikToServer() {
-	steps := readSection(h.t, moveTraefikGuide, "2.")
+// withServerSocket adapts the step that starts Traefik's copy on the server. The tests' nodes have different run
+// directories, so the copy's mount must be changed first.
+func (h *guideHomelab) withServerSocket(start tutorialStep) tutorialStep {
 	adapt := "sed -i 's|" + h.home.node.dir + "|" + h.server.node.dir + "|' ~/traefik/compose.yaml\n"
-	steps[1].script = strings.Replace(steps[1].script, "cd ~/traefik", adapt+"cd ~/traefik", 1)
-	h.follow(steps...)
+	start.script = strings.Replace(start.script, "cd ~/traefik", adapt+"cd ~/traefik", 1)
+	return start
 }
 
 func (h *guideHomelab) discoveryOmitsExternalServices() {

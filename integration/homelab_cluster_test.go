@@ -93,7 +93,7 @@ func newFullHomelab(t *testing.T) *fullHomelab {
 	return h
 }
 
-// followGuides types the numbered guides, except for the one that moves Traefik to the server.
+// followGuides types the guides for the homelab, the devices and Traefik's labels, and then splits the project notes.
 func (h *fullHomelab) followGuides() {
 	h.addFileProvider()
 	h.joinMachines()
@@ -101,16 +101,14 @@ func (h *fullHomelab) followGuides() {
 	h.forwardProxyPorts()
 	h.restrictNAS()
 
-	steps := readGuide(h.t, laptopGuide)
-	h.laptop = h.addLaptop(steps[1])
-	h.follow(steps[2])
-	h.admitDevice(h.laptop)
-
+	h.laptop = h.addLaptop()
+	h.openPrivateApp(h.laptop)
 	h.addExternalServices()
-	h.follow(readSection(h.t, nasGuide, "Open it from your laptop")[0])
+	h.openNAS(h.laptop)
+
 	h.useDiscoverySocket()
 	h.nameExternalServices()
-	h.splitByProfiles("10.")
+	h.splitByProfiles()
 }
 
 // addAttic joins a second machine at home, which already runs a Traefik in a network with the name proxy.
@@ -125,11 +123,11 @@ func (h *fullHomelab) addAttic() {
 
 	h.home.types("sudo ufw allow 9640")
 	h.attic.types("sudo ufw allow 9640")
-	h.attic.enter(readSection(h.t, "guides/add-machine.md", "A machine at home")[0])
+	h.attic.enter(readSection(h.t, clusterGuide, "Add a machine")[0])
 	h.attic.types("stellar docker connect proxy")
 }
 
-// addWildcardRecord leads all names of the domain to the public Traefik, in place of the record of the laptop's guide.
+// addWildcardRecord leads all names of the domain to the public Traefik, in place of the record of the devices' guide.
 // Two containers are called traefik by now, so the record needs --pin. The wildcard also covers
 // the mail server's public name.
 func (h *fullHomelab) addWildcardRecord() {

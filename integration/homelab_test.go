@@ -121,12 +121,11 @@ func (u *terminal) boot() {
 
 // restoreServer types the guide that backs up the server, and that replaces a lost server by a machine with another address.
 func (h *fullHomelab) restoreServer() {
-	const guide = "guides/replace-server.md"
-	h.follow(readSection(h.t, guide, "Back up")...)
+	h.follow(readSection(h.t, clusterGuide, "Back up")...)
 	h.server.powerOff()
 
 	h.server, h.serverAddress = h.reader.machine("server", 2), secondServerAddress
-	steps := readSection(h.t, guide, "If the server is lost")
+	steps := readSteps(h.t, clusterGuide, "Replace a lost server", 3)
 	copyBackup, restore, announce := steps[0], steps[1], steps[2]
 	h.home.enter(copyBackup)
 	h.server.enter(restore)

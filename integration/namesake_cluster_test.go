@@ -167,7 +167,7 @@ func (b *namesakeCluster) formCluster() {
 	home.node.joinAt(server.node, server.address)
 }
 
-// switchToDiscovery follows docs/guides/traefik.md for both Traefiks.
+// switchToDiscovery follows docs/traefik.md for both Traefiks.
 func (b *namesakeCluster) switchToDiscovery() {
 	server := b.machines[0]
 	server.cli("network", "set", "proxy", "--discovery")

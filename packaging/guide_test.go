@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// joinsGroupAsInGuide runs the usermod command from docs/guides/existing-host.md, and checks that the user can then run
+// joinsGroupAsInGuide runs the usermod command from docs/homelab.md, and checks that the user can then run
 // `stellar` without sudo.
 func (b *bed) joinsGroupAsInGuide() {
 	b.t.Helper()
-	guide, err := os.ReadFile("../docs/guides/existing-host.md")
+	guide, err := os.ReadFile("../docs/homelab.md")
 	command := regexp.MustCompile(`(?m)^sudo (usermod .*)$`).FindSubmatch(guide)
 	if command == nil {
 		b.t.Fatalf("the guide has no usermod command: %v", err)

@@ -118,7 +118,7 @@ func (w *World) tunnels(p Path, s Settings) bool {
 func (w *World) inContainer(p Path, origin Origin) Outcome {
 	c := w.Containers[p.To]
 	switch {
-	case c.Target == Device: // See "The client's address" in external-services.md.
+	case c.Target == Device: // See "The client's address" in docs/devices.md.
 		origin = nodeAddress(c.Node, AtSecondLink)
 	case c.Target == HostProgram:
 		origin = Origin{Source{FromContainer, p.To}, AtContainer, c.Networks[0]}
