@@ -33,11 +33,8 @@ const (
 )
 
 // Protocol is the version of the zone update format. It is incremented when updates gain content that the server must
-// understand. For example, a server of version 0 ignores Settings.Forwarded.
+// understand.
 const Protocol = 7
-
-// ProtocolNamedPorts is the protocol version that introduced Host.Ports and Host.HTTPProbe.
-const ProtocolNamedPorts = 7
 
 // Status describes the state of the DNS server.
 type Status struct {

@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/miekg/dns"
 
@@ -92,8 +90,8 @@ func TestInternalNetworkIsSaved(t *testing.T) {
 	b.Apply(vaultZone(defaultSubnet))
 	wait.Until(t, "the settings are saved", func() error {
 		next := New(Config{StateFile: state})
-		if d, v := next.policyOf(addr("127.0.0.10")), next.policyOf(addr(inVault)); d != forwarded || v != clusterOnly {
-			return fmt.Errorf("policy %d for default, %d for vault", d, v)
+		if d, v := next.mayForward(addr("127.0.0.10")), next.mayForward(addr(inVault)); !d || v {
+			return fmt.Errorf("forwards for default: %t, for vault: %t", d, v)
 		}
 		return nil
 	})
@@ -129,30 +127,13 @@ func TestReleasedZone(t *testing.T) {
 	b.Apply(u)
 
 	b.expect(inVault, "db.", dns.TypeA, dns.RcodeSuccess, "127.0.1.3")
-	b.expect(inVault, "www.example.com.", dns.TypeA, dns.RcodeServerFailure, "")
-	b.expect(inVault, "away.", dns.TypeA, dns.RcodeServerFailure, "")
+	b.expect(inVault, "www.example.com.", dns.TypeA, dns.RcodeNameError, "")
+	b.expect(inVault, "away.", dns.TypeA, dns.RcodeNameError, "www.example.com.")
 	b.expect(inVault, "secret.vault."+zone.Domain, dns.TypeA, dns.RcodeRefused, "")
 	if n := asked.Load(); n != 0 {
 		t.Errorf("the host's resolver was asked %d times", n)
 	}
 	b.expect(inDefault, "www.example.com.", dns.TypeA, dns.RcodeSuccess, "192.0.2.7")
-}
-
-// TestHandoverAwaitsPolicy: during an upgrade a query of a named network waits for the new
-// agent, but not for ever.
-func TestHandoverAwaitsPolicy(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		cfg := Config{StateFile: releasedState(t), Passed: &Sockets{}}
-		if got := New(cfg).awaitPolicy(t.Context(), addr(inVault)); got != undecided {
-			t.Errorf("without an agent: policy %d", got)
-		}
-		s := New(cfg)
-		time.AfterFunc(handoverTimeout/2, func() { s.Apply(vaultZone(defaultSubnet, vaultSubnet)) })
-		if got := s.awaitPolicy(t.Context(), addr(inVault)); got != forwarded {
-			t.Errorf("with an agent: policy %d", got)
-		}
-	})
 }
 
 // TestLocalQueryIsOfDefault: `stellar dns query` does not become a container of whichever
@@ -212,8 +193,8 @@ func TestForwardsUnlessAllInternal(t *testing.T) {
 		t.Fatal(err)
 	}
 	next := New(Config{StateFile: state})
-	if mixed, internal := next.policyOf(addr("127.0.1.4")), next.policyOf(addr("127.0.1.5")); mixed != forwarded || internal != clusterOnly {
-		t.Errorf("after a restart: policy %d with an outbound network, %d without", mixed, internal)
+	if mixed, internal := next.mayForward(addr("127.0.1.4")), next.mayForward(addr("127.0.1.5")); !mixed || internal {
+		t.Errorf("after a restart it forwards with an outbound network: %t, without: %t", mixed, internal)
 	}
 	for _, name := range []string{"keys.", "k."} {
 		if a := next.zone.Resolve(dns.Question{Name: name + zone.Domain, Qtype: dns.TypeA}, addr("127.0.1.5")); dnstest.Values(a.RRs) != "127.0.7.2" {

@@ -33,7 +33,7 @@ func (s *Server) respond(q *query) []byte {
 		return nil
 	}
 	if a.NeedsUpstream() {
-		if s.policyOf(q.client) != clusterOnly {
+		if s.mayForward(q.client) {
 			return nil
 		}
 		a = s.withoutUpstream(q, a)
@@ -59,14 +59,11 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 	ctx, cancel := context.WithTimeout(ctx, s.forwardTimeout)
 	defer cancel()
 	s.awaitClient(ctx, q)
-	policy := s.awaitPolicy(ctx, q.client)
 	a := s.resolveAwaiting(ctx, q)
 	switch {
 	case s.leftToFallback(q, a):
 		return q.refused()
-	case policy == undecided && (!a.Ours || a.Follow != ""):
-		return q.failed()
-	case policy != forwarded:
+	case !s.mayForward(q.client):
 		a = s.withoutUpstream(q, a)
 	case a.Ours && a.Unsure && s.foundBySearch(ctx, q.msg.Question[0].Name, q.client):
 		a.Code = dns.RcodeNameError
@@ -172,7 +169,7 @@ func (s *Server) leftToFallback(q *query, a zone.Answer) bool {
 	// Strip the cluster's search domain. The client appends it after Docker has answered NXDOMAIN for a stopped container.
 	name := strings.TrimSuffix(strings.ToLower(q.msg.Question[0].Name), "."+zone.Domain)
 	// Docker's reply would not pass keepOverride.
-	mustForward := a.OverridesOtherTypes && s.policyOf(q.client) == forwarded
+	mustForward := a.OverridesOtherTypes && s.mayForward(q.client)
 	isExternal := !a.Ours && !mustForward
 	return isExternal || slices.Contains(names, strings.TrimSuffix(name, "."))
 }

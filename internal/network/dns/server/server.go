@@ -57,8 +57,6 @@ type Server struct {
 	problem  atomic.Pointer[string]
 
 	forwardTimeout time.Duration // forwardTime, except in tests
-	// handoverEnd is until when a query may wait for Settings.Forwarded; zero without a predecessor.
-	handoverEnd time.Time
 
 	mu      sync.Mutex // guards what follows
 	sockets *Sockets   // nil: nothing listens
@@ -85,9 +83,6 @@ func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, log: cfg.Logger, zone: zone.NewZone(), limits: newLimits(), changed: make(chan struct{}, 1), dirty: make(chan struct{}, 1)}
 	s.urgent = make(chan struct{}, 1)
 	s.relays = relays{added: make(chan struct{}, 1), byOwner: map[string]*relay{}, byLease: map[netip.Addr]*control.Relay{}}
-	if cfg.Passed != nil {
-		s.handoverEnd = time.Now().Add(handoverTimeout)
-	}
 	s.host = newResolver(cfg.ResolvConf, s.own)
 	s.forwardTimeout = forwardTime
 	s.settings.Store(&zone.Settings{})

@@ -169,6 +169,6 @@ type Settings struct {
 	// NamedGateway is the gateway of containers in named networks.
 	NamedGateway netip.Addr `json:"namedGateway,omitzero"`
 	// Forwarded lists the client subnets that may resolve external names through the host's resolver. Subnets of
-	// internal networks are left out. The field is nil if the settings come from an agent with protocol version 0.
+	// internal networks are left out. The field is nil in a zone that an earlier release has saved.
 	Forwarded []netip.Prefix `json:"forwarded"`
 }
