@@ -122,7 +122,7 @@ type Agent struct {
 	requests *requests
 	picker   portPicker
 	history  *addressHistory
-	locks    subjectLocks
+	locks    chans.Locks[subject]
 	adoption chan struct{} // closed when the agent has adopted what an earlier one left
 	started  time.Time     // of the adoption
 

@@ -133,7 +133,7 @@ func (r *Request) same(b *Request) bool {
 // takeDown removes the endpoint of a CNI client's request.
 func (a *Agent) takeDown(ctx context.Context, r Request) error {
 	s := r.subject()
-	release, err := a.locks.lock(ctx, s)
+	release, err := a.locks.Lock(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -267,7 +267,7 @@ func (a *Agent) rewriteRequests(ctx context.Context) {
 }
 
 func (a *Agent) rewriteRequest(ctx context.Context, r Request) error {
-	release, err := a.locks.lock(ctx, r.subject())
+	release, err := a.locks.Lock(ctx, r.subject())
 	if err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ func (a *Agent) Detach(ctx context.Context, key events.Key) error {
 // DetachNetwork is Detach for one network; "": for all. The container's other endpoints stay.
 func (a *Agent) DetachNetwork(ctx context.Context, key events.Key, network string) error {
 	s := subject{Key: key}
-	release, err := a.locks.lock(ctx, s)
+	release, err := a.locks.Lock(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (a *Agent) DetachNetwork(ctx context.Context, key events.Key, network strin
 // requests that it has replaced are in force again.
 func (a *Agent) request(ctx context.Context, r Request, change func(*hint), done func(Endpoint) (bool, error)) (Endpoint, error) {
 	s := r.subject()
-	release, err := a.locks.lock(ctx, s)
+	release, err := a.locks.Lock(ctx, s)
 	if err != nil {
 		return Endpoint{}, err
 	}

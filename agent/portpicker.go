@@ -27,7 +27,7 @@ type portPicker struct {
 	//
 	// A worker acquires the lock before it picks a port, and releases it after the port is published and saved.
 	// Containers without dynamic mappings do not need the lock.
-	turn    subjectLocks
+	turn    chans.Locks[subject]
 	picks   map[subject]portPick // nil until the file has been read
 	unsaved bool
 }
@@ -70,7 +70,7 @@ func (s portSet) add(ports ...publish.Port) {
 // previous ports again if they are still free. It returns a *publish.TakenError if a fixed port is in use, and a
 // *labels.RejectError if a range has no free port.
 func (pub *publisher) publishDynamic(ctx context.Context, rec *record, addr netip.Addr, asked []publish.Port) error {
-	release, err := pub.agent.picker.turn.lock(ctx, subject{})
+	release, err := pub.agent.picker.turn.Lock(ctx, subject{})
 	if err != nil {
 		return err
 	}

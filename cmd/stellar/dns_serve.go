@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
@@ -94,7 +95,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, _ io.Writer) error {
 			return err
 		}
 		defer l.Close()
-		dnsserver.NotifyManager(c.app.getenv, "READY=1")
+		_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // systemd reports a missing notification itself.
 		releaseMemory()
 		g.Go(func() error {
 			// The socket goes when Stellar leaves this machine, or another server replaces it.
@@ -105,7 +106,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, _ io.Writer) error {
 		})
 		return s.Control(ctx, l, func(successor int) {
 			if successor > 0 {
-				dnsserver.NotifyManager(c.app.getenv, "MAINPID="+strconv.Itoa(successor))
+				_, _ = daemon.SdNotify(false, "MAINPID="+strconv.Itoa(successor)) // The successor has the sockets in any case.
 			}
 			cancel()
 		})

@@ -12,10 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/linux/peercred"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/server"
@@ -85,14 +84,6 @@ func listenerOf(socket string) (pid int) {
 		return 0
 	}
 	defer conn.Close()
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return 0
-	}
-	_ = raw.Control(func(fd uintptr) {
-		if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			pid = int(cred.Pid)
-		}
-	})
-	return pid
+	peer, _ := peercred.Of(conn)
+	return int(peer.Pid)
 }

@@ -65,7 +65,7 @@ var owners = map[string][]string{
 	"github.com/prometheus/client_":   {"raftstore/telemetry", "agent", "internal/observe/...", "internal/node"},
 	"github.com/spf13/cobra":          {"cmd/stellar/..."},
 	"github.com/pelletier/go-toml/v2": {"internal/base/config", "internal/engine/nerdctl", "internal/service/proxies", "internal/testx/..."},
-	"github.com/coreos/go-systemd/":   {"internal/observe/..."},
+	"github.com/coreos/go-systemd/":   {"internal/observe/...", "cmd/stellar"},
 	"github.com/containernetworking/": {"internal/runtime/..."},
 	"golang.org/x/text":               {"internal/base/input"},
 	"github.com/miekg/dns":            {"internal/linux/probe", "internal/linux/resolvconf", "internal/network/dns/...", "internal/testx/dnstest", "cmd/stellar/..."},

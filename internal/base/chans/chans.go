@@ -1,5 +1,5 @@
 // Package chans provides functions for notifying, waiting and sleeping with channels and contexts. All of Stellar's
-// programs use it. Its code is in chans.go.
+// programs use it. Start reading at chans.go.
 package chans
 
 import (

@@ -7,28 +7,14 @@ import (
 	"os"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
+	"stellar.io/stellar/internal/linux/peercred"
 	"stellar.io/stellar/internal/linux/procfs"
 )
 
 // clientPID returns the ID of the process that opened the connection, or 0 if the kernel does not report it.
-func clientPID(c net.Conn) (pid int) {
-	socket, ok := c.(*net.UnixConn)
-	if !ok {
-		return 0
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return 0
-	}
-	// Control fails only on a closed connection, which sends no requests.
-	_ = raw.Control(func(fd uintptr) {
-		if credentials, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			pid = int(credentials.Pid)
-		}
-	})
-	return pid
+func clientPID(c net.Conn) int {
+	peer, _ := peercred.Of(c)
+	return int(peer.Pid)
 }
 
 // seenBy returns the snapshot with the addresses that a client can reach, given the client's PID.

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/loop"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/network/dns/control"
@@ -31,7 +32,7 @@ type RelayKeeper struct {
 
 	// sending allows one exchange with the server at a time for each container, so that no namespace gets two sockets.
 	// Containers that start together do not wait for each other.
-	sending ownerLocks
+	sending chans.Locks[string]
 
 	mu      sync.Mutex // guards the maps
 	byOwner map[string]*keptRelay
@@ -85,7 +86,11 @@ func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, ex
 // Remove deletes the relay's rules and sockets from a running container, so that Docker answers its DNS queries again.
 // pid and exited have the same meaning as in Set. Remove is idempotent.
 func (k *RelayKeeper) Remove(ctx context.Context, owner string, pid int, exited func() bool) error {
-	unlock := k.sending.lock(owner) // A registration that is under way must end first.
+	// A registration that is under way must end first. The entry must go even if ctx has ended.
+	unlock, err := k.sending.Lock(context.WithoutCancel(ctx), owner)
+	if err != nil {
+		return err
+	}
 	k.mu.Lock()
 	delete(k.byOwner, owner)
 	k.mu.Unlock()
@@ -136,7 +141,11 @@ func (k *RelayKeeper) sendLater(owners ...string) {
 // send registers one container with the DNS server, using the container's latest configuration. The parameter owner is
 // the container's Relay.Owner.
 func (k *RelayKeeper) send(ctx context.Context, owner string) error {
-	defer k.sending.lock(owner)()
+	unlock, err := k.sending.Lock(ctx, owner)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	k.mu.Lock()
 	r, pins := k.byOwner[owner], k.pins
 	k.mu.Unlock()

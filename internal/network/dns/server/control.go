@@ -9,10 +9,8 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"syscall"
 
-	"golang.org/x/sys/unix"
-
+	"stellar.io/stellar/internal/linux/peercred"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -57,22 +55,9 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 
 // mayChange reports whether the process at the other end of c may change the server's state. The process must run as
 // root or as the same user as the server.
-func mayChange(c net.Conn) (yes bool) {
-	u, ok := c.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	r, err := u.SyscallConn()
-	if err != nil {
-		return false
-	}
-	_ = r.Control(func(fd uintptr) {
-		cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-		if err == nil {
-			yes = cred.Uid == 0 || int(cred.Uid) == os.Geteuid()
-		}
-	})
-	return yes
+func mayChange(c net.Conn) bool {
+	peer, ok := peercred.Of(c)
+	return ok && (peer.Uid == 0 || int(peer.Uid) == os.Geteuid())
 }
 
 func trusted(h http.HandlerFunc) http.HandlerFunc {

@@ -46,9 +46,8 @@ func Inherited(getenv func(string) string) (*Sockets, func(), error) {
 }
 
 func passedSockets(udp, tcp *os.File) (*Sockets, error) {
-	defer udp.Close()
 	defer tcp.Close()
-	u, err := net.FilePacketConn(udp)
+	u, err := udpSocket(udp)
 	if err != nil {
 		return nil, err
 	}
@@ -56,13 +55,10 @@ func passedSockets(udp, tcp *os.File) (*Sockets, error) {
 	if err != nil {
 		return nil, errors.Join(err, u.Close())
 	}
-	out := &Sockets{}
-	var okU, okT bool
-	out.udp, okU = u.(*net.UDPConn)
-	if out.tcp, okT = t.(*net.TCPListener); !okU || !okT {
-		return nil, errors.Join(errors.New("the inherited descriptors are not DNS server sockets"), u.Close(), t.Close())
+	if listener, ok := t.(*net.TCPListener); ok {
+		return &Sockets{udp: u, tcp: listener}, nil
 	}
-	return out, nil
+	return nil, errors.Join(errors.New("the descriptor is no TCP socket"), u.Close(), t.Close())
 }
 
 // duplicate returns a second descriptor for a socket. Unlike the result of the socket's method File, it stays non-blocking
@@ -175,18 +171,4 @@ func (s *Server) takeSuccessor(stop func(successor int)) http.HandlerFunc {
 		_ = http.NewResponseController(w).Flush() // The successor takes over even if the agent has gone.
 		stop(pid)
 	}
-}
-
-// NotifyManager tells the service manager, if one waits for it, as sd_notify(3) does.
-func NotifyManager(getenv func(string) string, state string) {
-	path := getenv("NOTIFY_SOCKET")
-	if path == "" {
-		return
-	}
-	c, err := net.Dial("unixgram", path)
-	if err != nil {
-		return // it says itself that it has not heard
-	}
-	defer c.Close()
-	_, _ = c.Write([]byte(state))
 }
