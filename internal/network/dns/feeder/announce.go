@@ -3,6 +3,7 @@ package feeder
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
@@ -57,12 +58,10 @@ func (a *Announcer) dueCommands() (names, services []ipam.Command) {
 
 // propose proposes commands in batches.
 func (a *Announcer) propose(ctx context.Context, due []ipam.Command) error {
-	for len(due) > 0 {
-		n := min(len(due), ipam.MaxCommands/4)
-		if err := a.cfg.Propose(ctx, due[0], due[1:n]...); err != nil {
+	for batch := range slices.Chunk(due, ipam.MaxCommands/4) {
+		if err := a.cfg.Propose(ctx, batch[0], batch[1:]...); err != nil {
 			return err
 		}
-		due = due[n:]
 	}
 	return nil
 }

@@ -87,32 +87,19 @@ type changes struct {
 	all     bool // the whole zone
 	rest    bool // machines, networks, IPv6 and placed services
 	local   bool // Update.Local
-	subnets map[ipam.SubnetKey]struct{}
-	addrs   map[netip.Addr]struct{}
-	records map[string]struct{} // the keys of changed static records; see ipam.State.Names
+	subnets map[ipam.SubnetKey]bool
+	addrs   map[netip.Addr]bool
+	records map[string]bool // the keys of changed static records; see ipam.State.Names
+}
+
+func newChanges() changes {
+	return changes{subnets: map[ipam.SubnetKey]bool{}, addrs: map[netip.Addr]bool{}, records: map[string]bool{}}
 }
 
 func (c *changes) lease(addrs ...netip.Addr) {
 	for _, a := range addrs {
-		if c.addrs == nil {
-			c.addrs = map[netip.Addr]struct{}{}
-		}
-		c.addrs[a] = struct{}{}
+		c.addrs[a] = true
 	}
-}
-
-func (c *changes) subnet(k ipam.SubnetKey) {
-	if c.subnets == nil {
-		c.subnets = map[ipam.SubnetKey]struct{}{}
-	}
-	c.subnets[k] = struct{}{}
-}
-
-func (c *changes) record(key string) {
-	if c.records == nil {
-		c.records = map[string]struct{}{}
-	}
-	c.records[key] = struct{}{}
 }
 
 func (c *changes) none() bool {
@@ -122,7 +109,7 @@ func (c *changes) none() bool {
 // NewFeeder returns a Feeder. Call Run to start it.
 func NewFeeder(cfg FeederConfig) *Feeder {
 	return &Feeder{
-		cfg: cfg, client: control.NewClient(cfg.Socket), wake: make(chan struct{}, 1),
+		cfg: cfg, client: control.NewClient(cfg.Socket), wake: make(chan struct{}, 1), unsent: newChanges(),
 		overlay: overlay{self: cfg.Node, overrides: map[netip.Addr]override{}}, fetches: map[ipam.NodeID]*fetchState{},
 	}
 }
@@ -141,11 +128,11 @@ func (f *Feeder) Applied(deltas []ipam.Delta) {
 			case ipam.ServicePut:
 				c.lease(d.Addr)
 			case ipam.SubnetPut: // The subnet may no longer belong to its node.
-				c.subnet(d.Subnet.SubnetKey)
+				c.subnets[d.Subnet.SubnetKey] = true
 				c.rest = c.rest || d.Subnet.Network == ipam.DefaultNetwork // see Machine.Overlay
 			case ipam.ClusterPut:
 				if name, ok := zone.RecordOfSetting(d.Setting); ok {
-					c.record(name)
+					c.records[name] = true
 				} else {
 					c.rest = true
 				}

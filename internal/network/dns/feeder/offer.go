@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -228,7 +229,7 @@ func (a *Announcer) readLocal(last *zone.Local) *zone.Local {
 	if a.cfg.Local == nil {
 		return last
 	}
-	if local := a.cfg.Local(); local != nil && !local.Equal(last) {
+	if local := a.cfg.Local(); local != nil && !reflect.DeepEqual(local, last) {
 		return local
 	}
 	return last

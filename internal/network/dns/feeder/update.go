@@ -21,7 +21,7 @@ func (f *Feeder) news() (out []zone.Update) {
 	f.zoneMu.Lock()
 	f.mu.Lock()
 	c := f.unsent
-	f.unsent = changes{}
+	f.unsent = newChanges()
 	f.mu.Unlock()
 	f.cfg.Read(func(v replica.View) {
 		current := led && v.CaughtUp
@@ -69,7 +69,7 @@ func (f *Feeder) followOwn(b base, c *changes) {
 	if was := f.overlay.own.Subnets; !slices.Equal(was, latest.subnets) {
 		for _, p := range slices.Concat(was, latest.subnets) {
 			k, _ := b.state.SubnetOf(p.Addr())
-			c.subnet(ipam.SubnetKey{Network: k.Network, Prefix: p})
+			c.subnets[ipam.SubnetKey{Network: k.Network, Prefix: p}] = true
 		}
 	}
 	c.lease(f.overlay.setOwn(f.observed, latest)...)

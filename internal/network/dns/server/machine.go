@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 // hostnameLoopback is the address that Debian's /etc/hosts gives to the machine's host name.
@@ -68,12 +70,7 @@ func firstLabel(name string) string {
 // addrsOf returns the addresses in the A and AAAA records.
 func addrsOf(records []dns.RR) (addrs []netip.Addr) {
 	for _, rr := range records {
-		switch record := rr.(type) {
-		case *dns.A:
-			addr, _ := netip.AddrFromSlice(record.A)
-			addrs = append(addrs, addr.Unmap())
-		case *dns.AAAA:
-			addr, _ := netip.AddrFromSlice(record.AAAA)
+		if addr := zone.RecordAddr(rr); addr.IsValid() {
 			addrs = append(addrs, addr)
 		}
 	}

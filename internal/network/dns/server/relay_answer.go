@@ -156,13 +156,7 @@ func (s *Server) resolveAs(q dns.Question, name string, client netip.Addr) (a zo
 		ipv4 := s.zone.Resolve(dns.Question{Name: name, Qtype: dns.TypeA, Qclass: q.Qclass}, client)
 		records, a.Withheld = ipv4.RRs, ipv4.Withheld
 	}
-	for _, rr := range records {
-		if record, ok := rr.(*dns.A); ok {
-			addr, _ := netip.AddrFromSlice(record.A)
-			addrs = append(addrs, addr.Unmap())
-		}
-	}
-	return a, addrs
+	return a, addrsOf(records)
 }
 
 // withDockerAddrs rewrites the A records of containers that share a Docker bridge with the client. It replaces each
@@ -173,8 +167,7 @@ func (s *Server) resolveAs(q dns.Question, name string, client netip.Addr) (a zo
 func (s *Server) withDockerAddrs(a zone.Answer, r *control.Relay) zone.Answer {
 	for _, rr := range slices.Concat(a.RRs, a.Extra) {
 		if record, ok := rr.(*dns.A); ok {
-			lease, _ := netip.AddrFromSlice(record.A)
-			if peer, addr := s.relays.neighbor(lease.Unmap(), r); peer != nil && !s.relays.hasLostAddr(peer.Owner, addr) {
+			if peer, addr := s.relays.neighbor(zone.RecordAddr(rr), r); peer != nil && !s.relays.hasLostAddr(peer.Owner, addr) {
 				record.A = addr.AsSlice()
 			}
 		}

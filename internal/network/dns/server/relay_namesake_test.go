@@ -127,7 +127,7 @@ func (b *twoHosts) resolve(name string, kind uint16) string {
 func (b *twoHosts) containersIn(a zone.Answer) string {
 	var found []string
 	for _, rr := range slices.Concat(a.RRs, a.Extra) {
-		if at := recordAddr(rr); at.IsValid() {
+		if at := zone.RecordAddr(rr); at.IsValid() {
 			found = append(found, b.nameAt[netip.AddrFrom4([4]byte(at.AsSlice()[at.BitLen()/8-4:])).String()])
 		}
 	}

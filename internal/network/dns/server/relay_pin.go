@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/linux/bridgepin"
 	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 // This file lets a reverse proxy reach a neighbour that has restarted while the agent is stopped. The firewall pins each
@@ -111,7 +112,7 @@ func (r *relay) beginProbe(pin control.Pin, now time.Time) (source netip.Addr, i
 // confirmPin opens the pin for the container's new bridge port, if Docker's reply has the pinned address.
 func (r *relay) confirmPin(pin control.Pin, began time.Time, reply []byte) {
 	var m dns.Msg
-	if m.Unpack(reply) != nil || len(m.Answer) != 1 || recordAddr(m.Answer[0]) != pin.Addr {
+	if m.Unpack(reply) != nil || len(m.Answer) != 1 || zone.RecordAddr(m.Answer[0]) != pin.Addr {
 		return
 	}
 	r.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"github.com/miekg/dns"
 
 	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 // This file hides stray containers from DNS. A stray container runs on the wrong machine: the data of its compose
@@ -44,7 +45,7 @@ func withoutAddrs(reply []byte, addrs []netip.Addr) []byte {
 		return reply
 	}
 	before := len(m.Answer)
-	m.Answer = slices.DeleteFunc(m.Answer, func(rr dns.RR) bool { return slices.Contains(addrs, recordAddr(rr)) })
+	m.Answer = slices.DeleteFunc(m.Answer, func(rr dns.RR) bool { return slices.Contains(addrs, zone.RecordAddr(rr)) })
 	if len(m.Answer) == before {
 		return reply
 	}
@@ -57,15 +58,4 @@ func withoutAddrs(reply []byte, addrs []netip.Addr) []byte {
 		return reply[:headerSize] // Keep the addresses hidden: send a bare header, which the client rejects.
 	}
 	return filtered
-}
-
-// recordAddr returns the address of an A or AAAA record, and the zero address for any other record.
-func recordAddr(rr dns.RR) (addr netip.Addr) {
-	switch record := rr.(type) {
-	case *dns.A:
-		addr, _ = netip.AddrFromSlice(record.A)
-	case *dns.AAAA:
-		addr, _ = netip.AddrFromSlice(record.AAAA)
-	}
-	return addr.Unmap()
 }

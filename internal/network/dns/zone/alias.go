@@ -2,7 +2,6 @@ package zone
 
 import (
 	"net/netip"
-	"strings"
 
 	"github.com/miekg/dns"
 )
@@ -53,15 +52,11 @@ func (z *Zone) followAliases(q dns.Question, client netip.Addr) Answer {
 // qualify appends the cluster's domain to a name of the form <container>.<network> or <machine>.node. For example,
 // db.prod becomes db.prod.stellar.internal. Other names are returned unchanged.
 func (z *Zone) qualify(name string) string {
-	rest := strings.TrimSuffix(name, ".")
-	dot := strings.LastIndexByte(rest, '.')
-	last := rest[dot+1:]
 	z.mu.RLock()
 	defer z.mu.RUnlock()
-	if dot <= 0 || InZone(name) {
-		return name
-	}
-	if last == machines || z.hasNetwork(last) {
+	last := LastLabel(name)
+	lacksDomain := parent(name) != "" && !InZone(name)
+	if lacksDomain && (last == machines || z.hasNetwork(last)) {
 		return name + Domain
 	}
 	return name

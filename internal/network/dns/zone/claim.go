@@ -67,7 +67,7 @@ func (z *Zone) appendClaims(claims []Claim, full string, v *view) []Claim {
 func (z *Zone) claimOf(h *Host) Claim {
 	claim := Claim{Owner: z.owners().Of(h), Node: h.Node, Container: h.containerID(), presence: stopped}
 	claim.Owner.Namespace = h.Namespace()
-	claim.isDead, claim.isDocker = z.silent[h.Node], h.IsDocker()
+	claim.isDead, claim.isDocker = z.states[h.Node].Dead, h.IsDocker()
 	return claim
 }
 

@@ -205,7 +205,7 @@ func addNames(list, more []string) []string {
 
 // hiddenID reports whether full is the name that the host has by a generated id, beside another.
 func (h Host) hiddenID(full string) bool {
-	id := h.Owner[strings.IndexByte(h.Owner, '/')+1:]
+	id := h.containerID()
 	short := NameOf("", id)
 	return len(short) < len(id) && short != h.Name && full == HostName(short, h.Network)
 }

@@ -58,7 +58,7 @@ func (t hostTable) set(h Host) {
 		secondary: uint16(len(h.Secondary)), services: uint16(len(h.Services)),
 	}
 	for i, name := range p.names { // If a name is a prefix of the container ID, share the ID's memory.
-		if id := h.Owner[strings.IndexByte(h.Owner, '/')+1:]; strings.HasPrefix(id, name) {
+		if id := h.containerID(); strings.HasPrefix(id, name) {
 			p.names[i] = id[:len(name)]
 		}
 	}

@@ -12,10 +12,7 @@ import (
 
 // liveness is the part of a Zone that the peer monitor reads and writes. Zone.mu guards it.
 type liveness struct {
-	silent map[ipam.NodeID]bool // dead machines; see Rank
-	// unreachable holds the machines that do not answer, possibly because of a local fault. Their containers are returned only if
-	// a name has no other replicas.
-	unreachable map[ipam.NodeID]bool
+	states map[ipam.NodeID]MachineState // as the peer monitor sees them, without Draining
 	// asked has one flag per machine. A DNS query sets the flag when it looks up one of the machine's containers. The
 	// flags are atomic, so that queries need only the read lock.
 	asked map[ipam.NodeID]*atomic.Bool
@@ -32,18 +29,13 @@ func (z *Zone) hostsChanged() {
 
 // SetPeers records which machines the peer monitor considers dead or unreachable.
 func (z *Zone) SetPeers(peers monitor.Snapshot) {
-	silent, unreachable := map[ipam.NodeID]bool{}, map[ipam.NodeID]bool{}
+	states := make(map[ipam.NodeID]MachineState, len(peers))
 	for id, p := range peers {
-		switch state := MachineStateOf(p); {
-		case state.Dead:
-			silent[id] = true
-		case state.Unreachable:
-			unreachable[id] = true
-		}
+		states[id] = MachineStateOf(p)
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	z.silent, z.unreachable = silent, unreachable
+	z.states = states
 }
 
 // resetAsked rebuilds z.asked for the current machines, and keeps their existing flags. The caller has locked z.
@@ -115,8 +107,8 @@ func (z *Zone) Demand() <-chan struct{} { return z.demand }
 func (z *Zone) SilentMachines() (names []string) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
-	for id := range z.silent {
-		if m, ok := z.machines[id]; ok {
+	for id, m := range z.machines {
+		if z.states[id].Dead {
 			names = append(names, m.Name)
 		}
 	}

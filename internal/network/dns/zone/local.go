@@ -2,7 +2,6 @@ package zone
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -42,25 +41,6 @@ type LocalNames struct {
 	Names         []string `json:"names"`                   // in lower case
 	// DockerNames holds the names that Docker's DNS server resolves. It is set only in a connected network.
 	DockerNames []string `json:"dockerNames,omitempty"`
-}
-
-// Equal reports whether both lists have the same content. Either may be nil.
-func (l *Local) Equal(o *Local) bool {
-	if l == nil || o == nil {
-		return l == o
-	}
-	return l.Node == o.Node && slices.EqualFunc(l.Containers, o.Containers, LocalContainer.equal)
-}
-
-func (c LocalContainer) equal(o LocalContainer) bool {
-	sameContainer := c.ID == o.ID && c.Name == o.Name && c.Namespace == o.Namespace
-	sameIdentity := c.Project == o.Project && c.Service == o.Service && c.ServiceLabel == o.ServiceLabel
-	sameAliases := maps.Equal(c.Links, o.Links) && slices.Equal(c.Aliases, o.Aliases)
-	sameNames := slices.EqualFunc(c.Networks, o.Networks, func(a, b LocalNames) bool {
-		sameNetwork := a.DockerNetwork == b.DockerNetwork && a.Network == b.Network
-		return sameNetwork && slices.Equal(a.Names, b.Names) && slices.Equal(a.DockerNames, b.DockerNames)
-	})
-	return sameContainer && sameIdentity && c.Stopped == o.Stopped && sameAliases && sameNames
 }
 
 // isIn reports whether the container is in the named Docker network.

@@ -157,6 +157,17 @@ func addressRecords(owner string, kind uint16, addrs []netip.Addr) (rrs []dns.RR
 	return rrs
 }
 
+// RecordAddr returns the address of an A or AAAA record, and the zero address for any other record.
+func RecordAddr(rr dns.RR) (addr netip.Addr) {
+	switch record := rr.(type) {
+	case *dns.A:
+		addr, _ = netip.AddrFromSlice(record.A)
+	case *dns.AAAA:
+		addr, _ = netip.AddrFromSlice(record.AAAA)
+	}
+	return addr.Unmap()
+}
+
 // Settings configure where the DNS server listens and which clients it serves.
 type Settings struct {
 	Listen netip.Addr `json:"listen"` // the containers' gateway

@@ -131,10 +131,7 @@ func (z *Zone) addData(out *Answer, q dns.Question, full string, m Meaning, v *v
 	addrs, withheld := z.bestAddrs(name, m.Addrs())
 	switch q.Qtype {
 	case dns.TypeA, dns.TypeANY:
-		out.Withheld = withheld
-		for _, a := range z.rotated(addrs) {
-			out.RRs = append(out.RRs, &dns.A{Hdr: header(q.Name, dns.TypeA), A: a.AsSlice()})
-		}
+		out.RRs, out.Withheld = append(out.RRs, addressRecords(q.Name, dns.TypeA, z.rotated(addrs))...), withheld
 	case dns.TypeAAAA:
 		out.RRs = append(out.RRs, addressRecords(q.Name, q.Qtype, z.addrs6(full, addrs, v.client))...)
 	case dns.TypeSRV:
@@ -304,9 +301,8 @@ func ReverseAddr(full string) (netip.Addr, bool) {
 // hidden reports whether a name is of a network that the containers of own do not reach: for
 // them it does not exist.
 func (z *Zone) hidden(full string, own Network) bool {
-	name, ours := strings.CutSuffix(full, "."+Domain)
-	network := name[strings.LastIndexByte(name, '.')+1:]
-	return ours && slices.ContainsFunc(z.networks, func(n Network) bool { return n.Name == network }) && !own.sees(network)
+	_, network := splitHostName(full)
+	return strings.HasSuffix(full, "."+Domain) && z.hasNetwork(network) && !own.sees(network)
 }
 
 // sees reports whether the names of another network exist for the containers of n. Who is in

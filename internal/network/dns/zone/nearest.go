@@ -118,13 +118,10 @@ func (z *Zone) containerOf(additional []dns.RR) func(dns.RR) netip.Addr {
 }
 
 // addrOf returns the IPv4 address of the container behind an A or AAAA record. For other records it returns the zero address.
-func (z *Zone) addrOf(rr dns.RR) (a netip.Addr) {
-	switch r := rr.(type) {
-	case *dns.A:
-		a, _ = netip.AddrFromSlice(r.A)
-	case *dns.AAAA:
-		v6, _ := netip.AddrFromSlice(r.AAAA)
-		a, _ = z.ipv6.active().IPv4(v6)
+func (z *Zone) addrOf(rr dns.RR) netip.Addr {
+	a := RecordAddr(rr)
+	if rr.Header().Rrtype == dns.TypeAAAA {
+		a, _ = z.ipv6.active().IPv4(a)
 	}
 	return a
 }

@@ -69,5 +69,7 @@ func (z *Zone) rankAs(full string, n name, h Host) (rank Rank, withheld bool) {
 		_, isSharedName := slices.BinarySearchFunc(n.ready, h.Addr, netip.Addr.Compare)
 		h.Unready = isSharedName || slices.Contains(h.Services, h.Name)
 	}
-	return RankReplica(&h, MachineState{Draining: z.machines[h.Node].Leaving, Unreachable: z.unreachable[h.Node], Dead: z.silent[h.Node]})
+	machine := z.states[h.Node]
+	machine.Draining = z.machines[h.Node].Leaving
+	return RankReplica(&h, machine)
 }

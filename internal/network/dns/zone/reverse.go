@@ -33,7 +33,7 @@ func (z *Zone) countOnDockerBridge(h Host, by int) {
 func (z *Zone) mayGetHost(a netip.Addr) bool {
 	for _, peer := range z.origin.Peers {
 		if subnet, ok := peer.SubnetOf(a); ok {
-			return !z.silent[peer.ID] && z.canLease(peer.ID, subnet, a)
+			return !z.states[peer.ID].Dead && z.canLease(peer.ID, subnet, a)
 		}
 	}
 	// This node's containers get their addresses before they start, and their hosts a moment afterwards.
