@@ -87,8 +87,7 @@ func (r *Relay) DockerHas(name string) bool {
 
 const relayTimeout = time.Second
 
-// ErrNoServer is returned by SetRelay and SetRelayTCP when no DNS server is listening, or when the server is of an
-// earlier release and does not know the request.
+// ErrNoServer is returned by SetRelay and SetRelayTCP when no DNS server is listening.
 var ErrNoServer = errors.New("the DNS server takes no sockets now")
 
 // SetRelay sends a relay's configuration to the server. If the server does not have the relay's UDP socket yet,
@@ -162,9 +161,6 @@ func (c *Client) passSockets(ctx context.Context, path string, r Relay, withSock
 	}
 	if err := response.Body.Close(); err != nil || response.StatusCode == http.StatusOK {
 		return err
-	}
-	if response.StatusCode == http.StatusNotFound {
-		return fmt.Errorf("%w: %s", ErrNoServer, response.Status)
 	}
 	if response.StatusCode != http.StatusSwitchingProtocols {
 		return fmt.Errorf("the DNS server refused the container: %s", response.Status)

@@ -113,11 +113,7 @@ func (s *Server) succeed(ctx context.Context, program string) (pid int, err erro
 		}
 	}()
 	relays, err := exportRelays(paused)
-	defer func() {
-		for _, file := range relays {
-			_ = file.Close() // the successor has its own descriptors
-		}
-	}()
+	defer closeFiles(relays) // The successor has its own descriptors.
 	if err != nil {
 		return 0, err
 	}

@@ -98,8 +98,7 @@ func receive(c net.Conn, b []byte, network string) (int, error) {
 
 // answers reports whether got is a reply to the query sent. The IDs must match, and so must the question if the reply has one.
 func answers(got, sent []byte) bool {
-	const head = 12
-	if len(got) < head {
+	if len(got) < headerSize {
 		return false
 	}
 	sameID := got[0] == sent[0] && got[1] == sent[1]
@@ -110,22 +109,8 @@ func answers(got, sent []byte) bool {
 	if binary.BigEndian.Uint16(got[4:]) == 0 {
 		return true // Some servers omit the question from error replies.
 	}
-	end := questionEnd(sent)
-	return end > 0 && len(got) >= end && strings.EqualFold(string(got[head:end]), string(sent[head:end]))
-}
-
-// questionEnd returns the offset just past a message's first question, or 0 if there is no valid question.
-func questionEnd(m []byte) int {
-	for i := 12; i < len(m); i += 1 + int(m[i]) {
-		if m[i] >= 0xc0 {
-			return 0
-		}
-		if m[i] == 0 {
-			if i+5 > len(m) {
-				return 0
-			}
-			return i + 5
-		}
-	}
-	return 0
+	asked, isValid := questionOf(sent)
+	echoed, _ := questionOf(got)
+	sameKind := echoed.Qtype == asked.Qtype && echoed.Qclass == asked.Qclass
+	return isValid && sameKind && strings.EqualFold(echoed.Name, asked.Name)
 }
