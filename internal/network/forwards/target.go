@@ -27,8 +27,20 @@ func (d Directory) admits(f ipam.PortForward, h zone.Host) bool {
 // Select returns the running targets of f's name that a selector stands for, or all of them for the empty selector. It
 // ignores the pin of f.
 func (d Directory) Select(f ipam.PortForward, selector string) []zone.Choice {
-	named := slices.DeleteFunc(slices.Clone(d.Hosts), func(h zone.Host) bool { return !hasName(h, f) })
-	return d.Owners().Select(named, selector)
+	return d.Owners().Select(d.hostsNamed(f), selector)
+}
+
+// Nearest returns the running targets that f's name means on the port's node, by the rule for names. It returns none if the
+// name is ambiguous there, and several for a shared alias.
+func (d Directory) Nearest(f ipam.PortForward) []zone.Choice {
+	named := d.hostsNamed(f)
+	meant := d.Owners().MeaningAmong(named, f.Target, d.NodeID(f.Node)).Addrs()
+	isNamesake := func(h zone.Host) bool { return !slices.Contains(meant, h.Addr) }
+	return d.Owners().Select(slices.DeleteFunc(named, isNamesake), "")
+}
+
+func (d Directory) hostsNamed(f ipam.PortForward) []zone.Host {
+	return slices.DeleteFunc(slices.Clone(d.Hosts), func(h zone.Host) bool { return !hasName(h, f) })
 }
 
 // voidPins marks the pins whose external service the node self has removed. Only that node knows of the removal, and it

@@ -105,6 +105,9 @@ func TestNewPortRecordsItsTarget(t *testing.T) {
 			"2 unrelated targets are called traefik in network proxy | for service traefik of project edge on node home, use --pin home/edge; " +
 				"or for service traefik of project a;b on node attic, use --pin 'attic/a;b'",
 		},
+		{"a target on the port's node", []string{edge, "server own proxy", lan}, api.PortForwardSpec{}, "service traefik of project own on node server in proxy"},
+		{"two targets on the port's node", []string{edge, "server a proxy", "server b proxy"}, api.PortForwardSpec{}, "3 unrelated targets are called traefik"},
+		{"a chosen node beside the port's", []string{edge, "server own proxy"}, api.PortForwardSpec{Pin: "home"}, "service traefik of project edge on node home in proxy"},
 		{"a chosen node", []string{edge, lan}, api.PortForwardSpec{Pin: "Attic"}, "service traefik of project lan on node attic in proxy"},
 		{"a node with two targets", []string{edge, "home lan proxy"}, api.PortForwardSpec{Pin: "home"}, `--pin "home" matches 2 unrelated targets`},
 		{"a misspelt project", []string{edge}, api.PortForwardSpec{Pin: "home/egde"}, "matches no running target called traefik in network proxy | start that target first; or for"},

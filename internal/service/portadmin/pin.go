@@ -37,10 +37,13 @@ func (c cluster) resolveName(f, stored ipam.PortForward, network, selector strin
 	return f, err
 }
 
-// chooseTarget returns the target that a selector stands for, or the only running target of f's name if the selector is
-// empty. stored is the present pin of the port. The result has no Owner if the target does not run.
+// chooseTarget returns the target that a selector stands for, or the running target that f's name means on the port's node
+// if the selector is empty. stored is the present pin of the port. The result has no Owner if the target does not run.
 func (c cluster) chooseTarget(f ipam.PortForward, stored ipam.NameOwner, selector string) (zone.Choice, error) {
 	d := c.withPort(f)
+	if nearest := d.Nearest(f); selector == "" && len(nearest) == 1 {
+		return nearest[0], nil
+	}
 	running, selected := d.Select(f, ""), d.Select(f, selector)
 	switch {
 	case len(selected) == 1:

@@ -65,10 +65,26 @@ func (z *Zone) appendClaims(claims []Claim, full string, v *view) []Claim {
 
 // claimOf returns the claim of a host's container, as if that container were stopped.
 func (z *Zone) claimOf(h *Host) Claim {
-	claim := Claim{Owner: z.owners().Of(h), Node: h.Node, Container: h.containerID(), presence: stopped}
-	claim.Owner.Namespace = h.Namespace()
-	claim.isDead, claim.isDocker = z.states[h.Node].Dead, h.IsDocker()
+	claim := z.owners().claimOf(h)
+	claim.isDead = z.states[h.Node].Dead
 	return claim
+}
+
+func (o Owners) claimOf(h *Host) Claim {
+	claim := Claim{Owner: o.Of(h), Node: h.Node, Container: h.containerID(), presence: stopped, isDocker: h.IsDocker()}
+	claim.Owner.Namespace = h.Namespace()
+	return claim
+}
+
+// MeaningAmong returns what a name means to the host of a node, or to a laptop if node is empty. The hosts are the running
+// containers that have the name in one network.
+func (o Owners) MeaningAmong(hosts []Host, name string, node ipam.NodeID) Meaning {
+	claims := make([]Claim, len(hosts))
+	for i := range hosts {
+		claims[i] = o.claimOf(&hosts[i])
+		claims[i].Addr, claims[i].presence, claims[i].isAlias = hosts[i].Addr, running, hosts[i].hasAlias(name)
+	}
+	return decide(client{node: node}, claims, o.Splits)
 }
 
 // claimFor returns the claim for a held name. isElsewhere means that the name is held in another network.

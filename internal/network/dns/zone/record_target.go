@@ -103,13 +103,12 @@ func (t targetName) hostsIn(index map[string][]*Host) (hosts []Host) {
 
 // AmbiguousIn returns a network in which running containers have the target's name without being meant to share it, or "".
 func (t *Target) AmbiguousIn(owners Owners) (network string) {
-	claims := map[string][]Claim{}
+	byNetwork := map[string][]Host{}
 	for _, h := range t.Running {
-		claim := Claim{Owner: owners.Of(&h), Node: h.Node, Container: h.containerID(), isAlias: h.hasAlias(t.Name)}
-		claims[h.Network] = append(claims[h.Network], claim)
+		byNetwork[h.Network] = append(byNetwork[h.Network], h)
 	}
-	for _, network := range slices.Sorted(maps.Keys(claims)) {
-		if collide(claims[network], owners.Splits) {
+	for _, network := range slices.Sorted(maps.Keys(byNetwork)) {
+		if owners.MeaningAmong(byNetwork[network], t.Name, "").Reason == ReasonAmbiguous {
 			return network
 		}
 	}
