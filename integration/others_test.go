@@ -48,18 +48,16 @@ func TestInitAmongOthers(t *testing.T) {
 		n := startNode(t, nodeOptions{noAgent: true})
 		n.loggedIn()
 		n.startAgent()
-		for _, args := range [][]string{{"cluster", "init"}, {"cluster", "init", "--network", "172.16.0.0/12"}} {
-			_, err := n.run(args...)
-			if err == nil || !strings.Contains(err.Error(), desk+" (an SSH session)") {
-				t.Fatalf("%v: %v", args, err)
-			}
-			typed := regexp.MustCompile(`free range: stellar (cluster init --network \S+/12)`).FindStringSubmatch(err.Error())
-			if typed == nil {
-				t.Fatalf("no command to type: %v", err)
-			}
-			if len(args) > 2 {
-				n.cli(strings.Fields(typed[1])...)
-			}
+		_, err := n.run("cluster", "init", "--network", "172.16.0.0/12")
+		if err == nil || !strings.Contains(err.Error(), desk+" (an SSH session)") {
+			t.Fatalf("a range that the host uses: %v", err)
+		}
+		suggested := regexp.MustCompile(`free range: stellar cluster init --network (\S+/12)`).FindStringSubmatch(err.Error())
+		if suggested == nil {
+			t.Fatalf("no command to type: %v", err)
+		}
+		if out := n.cli("cluster", "init"); !strings.Contains(out, suggested[1]) {
+			t.Errorf("without --network, the cluster does not get the free range %s:\n%s", suggested[1], out)
 		}
 		n.awaitReady()
 		n.host.Run(t, "ping", "-c", "1", "-W", pingWait, desk)

@@ -434,7 +434,8 @@ func (m *node) received(id string) (text string) {
 	return text
 }
 
-// warnsOfOtherProtocol restricts and removes 2222/tcp while 2222/udp is open, and then follows the warning's fix.
+// warnsOfOtherProtocol restricts and removes 2222/tcp while 2222/udp is open. It then adds the port again, and removes
+// both by their number.
 func (n *node) warnsOfOtherProtocol(client visitor) {
 	n.t.Helper()
 	add := []string{"port", "add", "2222", "git:22", "--network", "code-back", "--allow-from", client.address}
@@ -445,9 +446,13 @@ func (n *node) warnsOfOtherProtocol(client visitor) {
 		n.t.Errorf("port add does not warn of the UDP port:\n%s", out)
 	}
 	var removed api.PortForward
-	out := n.cli("port", "rm", "2222", "-o", "json")
+	out := n.cli("port", "rm", "2222/tcp", "-o", "json")
 	if err := json.Unmarshal([]byte(out), &removed); err != nil || removed.Warning == nil {
 		n.t.Fatalf("port rm does not warn of the UDP port: %v\n%s", err, out)
 	}
-	n.cli(strings.Fields(strings.Split(removed.Warning.Mend, "`")[1])[1:]...)
+	n.cli(add...)
+	n.cli("port", "rm", "2222")
+	if left := n.cli("port", "ls", "-o", "name"); strings.Contains(left, "2222/") {
+		n.t.Errorf("`port rm 2222` has left a port of that number:\n%s", left)
+	}
 }
