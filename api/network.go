@@ -98,17 +98,24 @@ func (d NetworkDetail) Late() (out []string) {
 
 var protocols = map[string]uint8{"tcp": ipam.ProtocolTCP, "udp": ipam.ProtocolUDP}
 
-// Grant returns g as the state has it, or why it is malformed.
+// Grant returns g as the state has it, or why it is malformed. The port may also be written as for a forwarded port:
+// 5432, 5432/tcp or 53/udp.
 func (g NetworkGrant) Grant() (ipam.Grant, error) {
 	out := ipam.Grant{From: g.From, To: g.To}
 	if g.Port == "" {
 		return out, nil
 	}
-	name, number, _ := strings.Cut(g.Port, "/")
+	number, name, hasProtocol := strings.Cut(strings.ToLower(g.Port), "/")
+	if !hasProtocol {
+		name = "tcp"
+	}
+	if _, protocolIsFirst := protocols[number]; protocolIsFirst {
+		number, name = name, number
+	}
 	port, err := strconv.ParseUint(number, 10, 16)
 	protocol, known := protocols[name]
 	if !known || err != nil || port == 0 {
-		return out, Errorf(CodeInvalid, "invalid port: use a form like tcp/5432 or udp/53, not %.48q", g.Port)
+		return out, Errorf(CodeInvalid, "invalid port: use one port, such as 5432 or 53/udp, not %.48q", g.Port)
 	}
 	out.Protocol, out.Port = protocol, uint16(port)
 	return out, nil

@@ -26,9 +26,6 @@ const (
 	CheckNetworkFailed = "network-failed"
 	// CheckIPv6 exists while the cluster has IPv6 on. The node is ready whatever it says.
 	CheckIPv6 = "ipv6"
-	// CheckDefaultRange exists, as OK, before the node has a cluster, if the host shares the default
-	// range with Docker or another network.
-	CheckDefaultRange = "default-range"
 	// CheckBackup exists, as OK, on the only voter of several nodes while it has no backup on record.
 	CheckBackup = "backup"
 )

@@ -380,11 +380,14 @@ func (n *node) stopAgent(sig syscall.Signal) error {
 	}
 }
 
+// testRange is the range of `stellar agent --init`. A test that names its addresses passes it to `cluster init`.
+const testRange = "172.16.0.0/12"
+
 // initCluster starts the agent, and makes it the first node of a cluster.
 func (n *node) initCluster() {
 	n.t.Helper()
 	n.startAgent()
-	n.cli("cluster", "init", "--network", "auto")
+	n.cli("cluster", "init")
 	n.awaitReady()
 }
 

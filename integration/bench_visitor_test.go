@@ -52,7 +52,7 @@ func benchVisitor(b *testing.B, t *table) {
 func publishByStellar(b *testing.B, site *lanSite) (address string) {
 	server, home := site.internet.newNode(nodeOptions{}).atPublic(1), site.internet.newNode(nodeOptions{}).atSite(site, 12)
 	server.startAgent()
-	server.cli("cluster", "init", "--yes")
+	server.cli("cluster", "init")
 	home.startAgent()
 	home.joinAt(server, "192.0.2.1")
 	home.start("site")

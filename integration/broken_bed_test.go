@@ -189,7 +189,7 @@ func newBrokenNode(t *testing.T, more int) *brokenCluster {
 	if more > 0 {
 		n.cli("cluster", "init", "--network", "192.168.0.0/24", "--subnet-prefix", "28")
 	} else {
-		n.cli("cluster", "init", "--yes")
+		n.cli("cluster", "init", "--network", testRange)
 	}
 	n.awaitReady()
 	for i := range 2 + more {

@@ -30,7 +30,7 @@ func newDualStackPair(t *testing.T, lan *testx.LAN) (a, b *node) {
 	t.Helper()
 	a, b = newSiteNode(t, lan, 0, nodeOptions{mode: "bridge"}), newSiteNode(t, lan, 1, nodeOptions{mode: "routed"})
 	a.startAgent()
-	a.cli("cluster", "init", "--yes", "--ipv6", "--ipv6-prefix", clusterPrefix.String())
+	a.cli("cluster", "init", "--network", testRange, "--ipv6", "--ipv6-prefix", clusterPrefix.String())
 	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())

@@ -22,7 +22,7 @@ func TestExample(t *testing.T) {
 	home := in.newNode(nodeOptions{}).atSite(in.newSite(10), 12)
 
 	// cli runs `stellar` on a node, and fails the test if the command fails.
-	// lab.startServerAndHome forms such a pair in one call, with `--network auto`.
+	// lab.startServerAndHome forms such a pair in one call.
 	server.startAgent()
 	server.cli("cluster", "init")
 	server.awaitReady()

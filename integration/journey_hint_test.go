@@ -59,7 +59,7 @@ func (j *journey) add(site *lanSite) *node {
 func (j *journey) cluster(sites ...*lanSite) []*node {
 	j.t.Helper()
 	j.server = j.add(nil)
-	j.server.cli("cluster", "init", "--yes")
+	j.server.cli("cluster", "init", "--network", testRange)
 	all := []*node{j.server}
 	for _, site := range sites {
 		m := j.add(site)

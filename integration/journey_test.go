@@ -43,7 +43,7 @@ func TestJourneys(t *testing.T) {
 
 func (j *journey) initTwice(containers bool) {
 	a, b := j.cluster()[0], j.add(nil)
-	j.arrives(b, "stellar cluster init")
+	j.arrives(b, "stellar cluster init --network "+testRange)
 	if containers {
 		b.start("early")
 	}
@@ -156,7 +156,7 @@ func (j *journey) emptyDataDir() {
 	a := j.cluster()[0]
 	for _, containers := range []bool{false, true} {
 		m := j.add(nil)
-		m.cli("cluster", "init", "--yes")
+		m.cli("cluster", "init", "--network", testRange)
 		if containers {
 			m.start("early")
 		}

@@ -28,7 +28,7 @@ func TestExitCommands(t *testing.T) {
 	for _, m := range []*node{server, home, spare} {
 		m.startAgent()
 	}
-	server.cli("cluster", "init", "--yes")
+	server.cli("cluster", "init")
 	home.joinAt(server, "192.0.2.1")
 	spare.cli("cluster", "join", "192.0.2.1", "--token-file", writeConfig(t, server.token("--role", "node")))
 	spare.awaitReady()

@@ -36,7 +36,7 @@ func TestForwardedPortLasts(t *testing.T) {
 	site := in.newSite(10)
 	home, client := in.newNode(nodeOptions{}).atSite(site, 12), in.newVisitor(77)
 	leader.startAgent()
-	leader.cli("cluster", "init", "--yes")
+	leader.cli("cluster", "init")
 	server.startAgent()
 	server.cli("cluster", "join", "192.0.2.2", "--follow", "--token-file", writeConfig(t, leader.token("--role", "node")))
 	home.startAgent()

@@ -235,7 +235,7 @@ func TestForwardedPortOpensNothingElse(t *testing.T) {
 	// The peer checks reverse paths strictly, and its default route leads elsewhere.
 	peer.host.Run(t, "sh", "-ec", "ip link add eth1 type veth peer name wan; ip link set eth1 up; ip link set wan up; ip address add 10.9.0.2/24 dev eth1; ip route add 192.0.2.77 via 10.9.0.1; sysctl -qw net.ipv4.conf.all.rp_filter=1")
 	server.startAgent()
-	server.cli("cluster", "init", "--yes", "--allow-from", "none")
+	server.cli("cluster", "init", "--network", testRange, "--allow-from", "none")
 	for m, at := range map[*node]string{peer: "192.168.1.11", home: "192.0.2.1"} {
 		m.startAgent()
 		m.joinAt(server, at)

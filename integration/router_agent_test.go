@@ -42,7 +42,7 @@ func TestRouterAgent(t *testing.T) {
 	a, b := nodes[0], nodes[1]
 	gw := newRouter(t, s.Router)
 	gw.startAgent()
-	gw.refuses(7, "infrastructure router", "cluster", "init", "--yes")
+	gw.refuses(7, "infrastructure router", "cluster", "init")
 	token := a.token()
 	joined, err := gw.tryJoin(a, token, "-o", "json")
 	if err != nil {

@@ -166,7 +166,7 @@ func (c *scenarioCluster) form() {
 		}
 		return []string{"--allow-from", n.AllowFrom}
 	}
-	first.cli(append([]string{"cluster", "init", "--yes"}, allowFrom(w.Networks[0])...)...)
+	first.cli(append([]string{"cluster", "init", "--network", testRange}, allowFrom(w.Networks[0])...)...)
 	first.awaitReady()
 	first.cli("cluster", "set", "encrypt=remote") // The model counts the switches of publicPrefixes as the sites' own.
 	early := w.Backup != nil && !w.Backup.Equal(w.Settings)
@@ -260,6 +260,9 @@ func (c *scenarioCluster) changeForward(server *scenarioNode, w *scenario.World,
 	}[f.Kind], "--node="+w.Nodes[f.Node].Name
 	port = fmt.Sprintf(cmp.Or(port, "%d"), f.Port)
 	if !f.Open {
+		if f.Kind != scenario.PortUDP {
+			port += "/tcp"
+		}
 		server.cli("port", "rm", port, node, "--timeout", wait.Timeout.String())
 		return
 	}

@@ -56,7 +56,7 @@ func TestRestartIsNoStop(t *testing.T) {
 	}
 	m.startAgent()
 	expect("READY=1", "at the start")
-	m.cli("cluster", "init", "--yes")
+	m.cli("cluster", "init")
 	m.cli("agent", "reset", "--yes")
 	expect("READY=1", "after a reset")
 	m.systemctl("stop")

@@ -160,7 +160,7 @@ func (b *bed) await(id string) (addr, ready string) {
 			// NAMESPACE CONTAINER NETWORK IP NODE STATE AGE MAC IFNAME HOST-IF READY …
 			if f := strings.Fields(line); len(f) > 10 && strings.Contains(line, id) && strings.Contains(line, "attached") {
 				for _, w := range f {
-					if strings.HasPrefix(w, "172.16.") || strings.HasPrefix(w, "10.64.") { // the default range, or that of auto
+					if strings.HasPrefix(w, "172.16.") || strings.HasPrefix(w, "10.64.") { // the range of `agent --init`, or that of `cluster init`
 						addr = w
 					}
 					switch w {

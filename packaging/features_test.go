@@ -47,7 +47,7 @@ func TestFeaturesUnderUnits(t *testing.T) {
 	b.serveWeb("db", "stellar.io/network=vault")
 
 	t.Log("tunnel, names and networks")
-	a.says("stellar-wg", "ip", "route", "get", "172.16.4.2")
+	a.says("stellar-wg", "ip", "route", "get", "10.64.4.2")
 	a.fetches("client", "web")
 	a.fetches("reader", "db")
 	a.namesJobs()

@@ -66,11 +66,11 @@ func TestInstallScript(t *testing.T) {
 	b.typesLogged(1, strings.Replace(installCommand(newVersion), "sudo ", "", 1), installCommand(newVersion))
 	b.typesLocked(installCommand(candidateVersion), "/var/lib/apt/lists/lock", "/var/lib/dpkg/lock-frontend", "/var/cache/apt/archives/lock")
 	agent := b.pidOfAgent()
-	b.typesLogged(0, installCommand(candidateVersion), "sudo stellar cluster init --network auto")
+	b.typesLogged(0, installCommand(candidateVersion), "sudo stellar cluster init")
 	if b.pidOfAgent() != agent {
 		t.Error("the same version has restarted the agent")
 	}
-	b.types("sudo stellar cluster init --network auto; sudo nft list ruleset; cp -r /usr/share/stellar/examples/blog .; test -f blog/compose.yaml")
+	b.types("sudo stellar cluster init; sudo nft list ruleset; cp -r /usr/share/stellar/examples/blog .; test -f blog/compose.yaml")
 
 	b.typesLogged(0, installCommand(newVersion), "sudo stellar status --wait")
 	b.types("sudo stellar status --wait")
@@ -82,7 +82,7 @@ func TestInstallScript(t *testing.T) {
 
 	t.Log("the archive, by BusyBox's wget, where there is no package manager")
 	b.run("sh", "-ec", "rm /usr/bin/curl /usr/bin/apt-get; cp /var/lib/stellar-bed/busybox /usr/bin/wget")
-	b.typesLogged(0, "wget -qO- "+releasesURL+"v0.2.0/install.sh | sudo sh", "_linux_", "sudo stellar cluster init --network auto")
+	b.typesLogged(0, "wget -qO- "+releasesURL+"v0.2.0/install.sh | sudo sh", "_linux_", "sudo stellar cluster init")
 	b.types("test -f /usr/share/stellar/examples/blog/compose.yaml; sudo /usr/lib/stellar/setup uninstall --purge; test ! -e /usr/share/stellar")
 }
 
@@ -99,9 +99,9 @@ func TestInstallScriptRPM(t *testing.T) {
 	b.run("sh", "-ec", `apt-get update; apt-get install -y containerd nftables; systemctl start containerd; rm /usr/bin/apt-get
 		rpm -i "$0"; mkdir -p /etc/rpm; echo '%_pkgverify_level all' >/etc/rpm/macros.verify`, b.put(dir+"/rpm.rpm"))
 
-	b.typesLogged(0, installCommand(candidateVersion), ".rpm", "sudo stellar cluster init --network auto")
+	b.typesLogged(0, installCommand(candidateVersion), ".rpm", "sudo stellar cluster init")
 	b.typesLogged(0, installCommand(candidateVersion), "already installed")
-	b.types("sudo stellar cluster init --network auto; test -f /usr/share/stellar/examples/blog/compose.yaml")
+	b.types("sudo stellar cluster init; test -f /usr/share/stellar/examples/blog/compose.yaml")
 	agent := b.pidOfAgent()
 	b.typesLogged(0, installCommand(newVersion), "sudo stellar status --wait")
 	b.types("sudo stellar status --wait")
@@ -190,7 +190,7 @@ func TestInstallScriptBesideDocker(t *testing.T) {
 					b.types(line)
 				}
 			}
-			b.types("sudo stellar cluster init --network auto")
+			b.types("sudo stellar cluster init")
 			b.run("docker", "run", "-d", "--name", "new", "-l", "stellar.io/network=true", "busybox", "/busybox", "sleep", "3600")
 			wait.Until(t, "the new container has an address", func() error {
 				_, err := b.try("sh", "-c", "docker exec new /busybox ip address | grep -F ' 10.64.'")

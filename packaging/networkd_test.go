@@ -89,7 +89,7 @@ func TestNetworkdLeavesRoutes(t *testing.T) {
 	b.run("stellar", "cluster", "init")
 	routes := func() string { return b.run("ip", "route", "show", "proto", "stellar") }
 	wait.Until(t, "the agent's own route", func() error {
-		if out := routes(); !strings.Contains(out, "unreachable 172.16.0.0/12") {
+		if out := routes(); !strings.Contains(out, "unreachable 10.64.0.0/12") {
 			return fmt.Errorf("routes: %s", out)
 		}
 		return nil
@@ -108,7 +108,7 @@ func TestNetworkdLeavesRoutes(t *testing.T) {
 	}
 	b.run("ip", "address", "flush", "dev", "eth0") // so that it is networkd that gives the address
 	start()
-	b.run("ip", "route", "add", "172.16.4.0/22", "via", "192.0.2.2", "proto", "stellar") // as to a second node
+	b.run("ip", "route", "add", "10.64.4.0/22", "via", "192.0.2.2", "proto", "stellar") // as to a second node
 	for _, tt := range []struct {
 		does string
 		stay bool

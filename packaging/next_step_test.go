@@ -16,7 +16,7 @@ func TestNextStepFitsTheMachine(t *testing.T) {
 	t.Parallel()
 	const (
 		listed = "[cluster]\njoin = [\"10.0.0.11\"]\n"
-		create = "cluster init --network auto, cluster join --ssh USER@THAT-MACHINE"
+		create = "cluster init, cluster join --ssh USER@THAT-MACHINE"
 		await  = "status --wait"
 	)
 	for _, tt := range []struct{ name, config, dataFile, data, want string }{

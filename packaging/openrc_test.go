@@ -50,7 +50,7 @@ func TestOpenRC(t *testing.T) {
 	b := bootOpenRC(t)
 	install := func(version string) string { return strings.Replace(installCommand(version), "sudo ", "", 1) }
 	sh := func(script string) { t.Helper(); t.Logf("# %s\n%s", script, b.run("sh", "-ec", script)) }
-	sh(install(oldVersion) + "; stellar cluster init --network auto; stellar status --wait")
+	sh(install(oldVersion) + "; stellar cluster init; stellar status --wait")
 	sh("usermod -aG stellar admin; su admin -c 'stellar node ls'")
 
 	dns := b.pidsOf("dns serve")

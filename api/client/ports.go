@@ -20,8 +20,9 @@ func (c *Client) PortForwards(ctx context.Context, q api.PortForwardQuery) ([]ap
 	return wire.Each(m.GetPorts(), wire.ToPortForward), err
 }
 
-// RemovePortForward closes a forwarded port. node and port have the same syntax as in api.PortForwardSpec. The result's
-// Problem is set if the node has not confirmed the removal.
+// RemovePortForward closes a forwarded port. node and port have the same syntax as in api.PortForwardSpec. A port without
+// a protocol also closes the UDP port of that number to the same target, and the result's Warning then says so. The
+// result's Problem is set if the node has not confirmed the removal.
 func (c *Client) RemovePortForward(ctx context.Context, node, port string) (api.PortForward, error) {
 	m, err := c.ports.Remove(ctx, &stellarv1.PortsRemoveRequest{Node: node, Port: port})
 	return wire.ToPortForward(m.GetPort()), err

@@ -102,12 +102,12 @@ To take a machine out again, type these commands and then remove the package:
   stellar cluster leave           # leave the cluster`
 
 const rootExample = `  # Connect machines on a LAN, and start a container with an address
-  stellar cluster init --network auto            # on the first machine
+  stellar cluster init                           # on the first machine
   stellar cluster join --ssh admin@192.168.1.11  # on the others
   ctr run -d --label stellar.io/network=true docker.io/library/nginx:alpine web
 
   # Connect a rented server and a machine at home
-  stellar cluster init --network auto         # on the server
+  stellar cluster init                        # on the server
   stellar cluster join --ssh admin@192.0.2.1  # at home`
 
 func (a *app) root() *cobra.Command {

@@ -31,11 +31,11 @@ func (a *app) clusterInitCommand() *cobra.Command {
 			"home, that is the server. The host's name becomes the node's name for good, unless the\n" +
 			"configuration sets node-name. --network and --subnet-prefix cannot be changed later either.\n" +
 			"To change --allow-from later, run `stellar network set default --allow-from SOURCES`.",
-		Example: "  stellar cluster init --network auto\n" +
+		Example: "  stellar cluster init\n" +
 			"  stellar cluster init --network 10.80.0.0/12 --subnet-prefix 24",
 	}
 	f := cmd.Flags()
-	f.StringVar(&networkText, "network", api.DefaultClusterNetwork.String(), "IP range for all containers, or auto for a /12 that this host does not use")
+	f.StringVar(&networkText, "network", "auto", "range of addresses for all containers, or auto for a private /12 that this host and its Docker do not use")
 	f.IntVar(&subnetPrefix, "subnet-prefix", api.DefaultSubnetPrefix, "prefix length of each node's subnet")
 	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+" (default none)")
 	f.BoolVar(&ipv6, "ipv6", false, "give containers IPv6 addresses too")
@@ -44,21 +44,16 @@ func (a *app) clusterInitCommand() *cobra.Command {
 		auto := strings.EqualFold(networkText, "auto")
 		network, err := netip.ParsePrefix(networkText)
 		if !auto && (err != nil || network != network.Masked()) {
-			return api.Errorf(api.CodeInvalid, "invalid --network %s: use auto, or a prefix like 172.16.0.0/12", networkText)
+			return api.Errorf(api.CodeInvalid, "invalid --network %s: use auto, or a prefix like 10.80.0.0/12", networkText)
 		}
 		if subnetPrefix <= 0 || subnetPrefix > max(network.Addr().BitLen(), 32) {
 			return api.Errorf(api.CodeInvalid, "--subnet-prefix %d is not a valid prefix length", subnetPrefix)
 		}
-		spec := api.ClusterSpec{AutoNetwork: auto, SubnetPrefix: subnetPrefix, AllowFrom: allowFrom, IPv6: ipv6}
+		spec := api.ClusterSpec{Network: network, AutoNetwork: auto, SubnetPrefix: subnetPrefix, AllowFrom: allowFrom, IPv6: ipv6}
 		if f.Changed("ipv6-prefix") {
 			if spec.IPv6Prefix, err = parseIPv6Prefix(ipv6Prefix, ipv6); err != nil {
 				return err
 			}
-		}
-		if f.Changed("network") {
-			spec.Network = network
-		} else if err := a.confirmDefaultRange(ctx, cl); err != nil {
-			return err
 		}
 		var got api.Cluster
 		err = a.resettingRemoved(ctx, cl, func() (err error) {
@@ -80,17 +75,6 @@ func (a *app) clusterInitCommand() *cobra.Command {
 		}
 		return printObject(a, stdout, "Cluster", got, got.Cluster, withField(fields, "IPv6 prefix", prefixCell(got.IPv6Prefix)))
 	})
-}
-
-// confirmDefaultRange warns if the host shares the default range, and asks whether to go on.
-func (a *app) confirmDefaultRange(ctx context.Context, cl *client.Client) error {
-	status, _ := cl.Status(ctx) // InitCluster reports an agent that does not answer
-	shared, ok := status.Check(api.CheckDefaultRange)
-	if !ok {
-		return nil
-	}
-	a.warn("%s; `stellar cluster init --network auto` picks a free range", shared.Reason)
-	return a.confirm("use the default range, which cannot be changed later")
 }
 
 // parseIPv6Prefix reads the flag --ipv6-prefix.

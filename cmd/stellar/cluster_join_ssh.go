@@ -77,7 +77,7 @@ func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machin
 	case status.Node == "" && err != nil: // `stellar status` also fails for an unhealthy agent, but then it prints a report.
 		return node, err
 	case status.Cluster == "":
-		return node, api.Errorf(api.CodeNotInitialized, "%s is not a member of a cluster", c.destination).WithHint("on " + status.Node + ": `stellar cluster init --network auto`")
+		return node, api.Errorf(api.CodeNotInitialized, "%s is not a member of a cluster", c.destination).WithHint("on " + status.Node + ": `stellar cluster init`")
 	case !isMember(own): // a node that has left may join any cluster
 	case own.Cluster != status.Cluster:
 		return node, api.Errorf(api.CodeConflict, "this node is a member of another cluster, %s", own.Cluster).WithHint("leave it first: `stellar cluster leave`")

@@ -17,7 +17,7 @@ func (a *app) networkAllowCommand() *cobra.Command {
 		Use: "allow FROM TO", Short: "Allow connections from one network to another", Args: cobra.ExactArgs(2),
 		Long: "Creates a grant: containers in FROM may connect to containers in TO. Replies are allowed,\n" +
 			"but connections from TO to FROM are not.",
-		Example: "  stellar network allow staging prod --port tcp/5432\n" +
+		Example: "  stellar network allow staging prod --port 5432\n" +
 			"  stellar network allow monitoring prod  # all ports",
 	})
 }
@@ -25,7 +25,7 @@ func (a *app) networkAllowCommand() *cobra.Command {
 func (a *app) networkDenyCommand() *cobra.Command {
 	return a.grantCommand(a.denyNetwork, &cobra.Command{
 		Use: "deny FROM TO", Short: "Revoke a grant and cut its open connections", Args: cobra.ExactArgs(2),
-		Example: "  stellar network deny staging prod --port tcp/5432",
+		Example: "  stellar network deny staging prod --port 5432",
 	})
 }
 
@@ -35,7 +35,7 @@ type grantFunc func(ctx context.Context, cl *client.Client, g api.NetworkGrant, 
 // grantCommand makes cmd a command that adds or removes the grant FROM TO.
 func (a *app) grantCommand(change grantFunc, cmd *cobra.Command) *cobra.Command {
 	cmd.ValidArgsFunction = a.completeNetworks
-	port := cmd.Flags().String("port", "", "protocol and port, such as tcp/5432 or udp/53 (default: all)")
+	port := cmd.Flags().String("port", "", "one port, such as 5432 or 53/udp; tcp/5432 and udp/53 mean the same (default: all ports)")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		g, err := api.NetworkGrant{From: args[0], To: args[1], Port: *port}.Grant()
 		if err != nil {

@@ -183,7 +183,9 @@ func (a *app) portLsCommand() *cobra.Command {
 func (a *app) portRmCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm PORT", Aliases: aliases("rm"), Short: "Remove a forwarded port and cut its open connections", Args: cobra.ExactArgs(1),
-		Long:    "Any port of a range removes the whole range. TCP and UDP are separate: the command warns if the\nsame port stays forwarded for the other protocol.",
+		Long: "PORT alone removes the TCP port, and the UDP port of that number if it leads to the same target.\n" +
+			"PORT/tcp and PORT/udp remove only that protocol. The command warns if the number stays forwarded\n" +
+			"for the other protocol. Any port of a range removes the whole range.",
 		Example: "  stellar port rm 2222\n  stellar port rm 27015-27020/udp",
 	}
 	node := cmd.Flags().String("node", "", "node that listens (default: this one)")

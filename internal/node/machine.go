@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/joining"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -92,12 +91,6 @@ func (h machine) Closed(ctx context.Context, server netip.Addr, at netip.AddrPor
 func (n *Node) reportEarly(add membership.AddCheck) {
 	n.Report(add)
 	n.reportKernel(add)
-	if n.HasCluster() {
-		return
-	}
-	if reason := joining.DefaultRangeShared(newMachine(n.opts.Config, n.log)); reason != "" {
-		add(api.CheckDefaultRange, api.OK, reason)
-	}
 }
 
 // CleanHost removes Stellar's links, routes and rules from the network namespace that it runs in, and the namespaces of

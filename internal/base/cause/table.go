@@ -185,6 +185,5 @@ var Kinds = []Kind{
 	{Code: "leader", Traits: NormalAfterJoin},
 	{Code: "encryption", Traits: KeepsReady, Report: Never},
 	{Code: "ipv6", Traits: KeepsReady | NormalAfterJoin, Report: Never},
-	{Code: "default-range"},
 	{Code: "backup"},
 }

@@ -63,7 +63,7 @@ func (a *Applicant) refuseFounding(answers []Answer) error {
 	}
 	if caller := a.earlierMember(answers); caller != (Caller{}) {
 		return api.Errorf(api.CodeNotInitialized, "waiting for a restore: node %s of the earlier cluster %.12s looks for its control nodes", caller.Name, caller.Cluster).
-			WithHint(restoreHint + "; without a backup, create a new cluster on the founder: " + hint.AsRoot("stellar cluster init --network auto").Elsewhere().Quoted())
+			WithHint(restoreHint + "; without a backup, create a new cluster on the founder: " + hint.AsRoot("stellar cluster init").Elsewhere().Quoted())
 	}
 	if founders := answersOf(a.Founder, answers); len(founders) > 1 {
 		return severalFounders(founders)

@@ -83,19 +83,6 @@ func (j *Joiner) Unattended() api.ClusterSpec {
 	return api.ClusterSpec{Network: free}
 }
 
-// DefaultRangeShared returns a message that describes another user of the default address range on the host, or "" if
-// none is known.
-func DefaultRangeShared(host Host) string {
-	used, _ := host.Ranges(api.DefaultClusterNetwork) // Init reports the error
-	switch {
-	case slices.ContainsFunc(host.DockerPools(), api.DefaultClusterNetwork.Overlaps):
-		return fmt.Sprintf("Docker takes its networks from the default range %s, too", api.DefaultClusterNetwork)
-	case len(used) > 0:
-		return fmt.Sprintf("this host uses %s (%s), which overlaps the default range %s", used[0].Prefix, used[0].Device, api.DefaultClusterNetwork)
-	}
-	return ""
-}
-
 // hostRanges are the ranges that this host itself uses.
 func hostRanges(host Host, log *slog.Logger) (out []netip.Prefix) {
 	uses, err := host.Ranges(netip.PrefixFrom(netip.IPv4Unspecified(), 0))

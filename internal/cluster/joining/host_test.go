@@ -17,23 +17,16 @@ func (h dockerHost) DockerPools() []netip.Prefix { return h.pools }
 
 func TestRangesRespectDockersPools(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct {
-		name, pools string
-		warns       bool
-		free        string
-	}{
-		{"no Docker", "", false, "10.64.0.0/12"},
-		{"Docker's own pools", "172.16.0.0/12 192.168.0.0/16", true, "10.64.0.0/12"},
-		{"a pool inside the default range", "172.30.0.0/16", true, "10.64.0.0/12"},
-		{"a pool inside the first free range", "10.70.0.0/16", false, "10.48.0.0/12"},
-		{"pools that leave no private range", "10.0.0.0/8 172.16.0.0/12", true, "10.64.0.0/12"},
+	for _, tt := range []struct{ name, pools, free string }{
+		{"no Docker", "", "10.64.0.0/12"},
+		{"Docker's own pools", "172.16.0.0/12 192.168.0.0/16", "10.64.0.0/12"},
+		{"a part of Docker's own pools", "172.30.0.0/16", "10.64.0.0/12"},
+		{"a pool inside the first free range", "10.70.0.0/16", "10.48.0.0/12"},
+		{"pools that leave no private range", "10.0.0.0/8 172.16.0.0/12", "10.64.0.0/12"},
 	} {
 		var host dockerHost
 		for pool := range strings.FieldsSeq(tt.pools) {
 			host.pools = append(host.pools, netip.MustParsePrefix(pool))
-		}
-		if warning := DefaultRangeShared(host); strings.Contains(warning, "Docker") != tt.warns {
-			t.Errorf("%s: got the warning %q, want one: %t", tt.name, warning, tt.warns)
 		}
 		j := Joiner{host: host, log: slog.New(slog.DiscardHandler)}
 		if got := j.freeRange(nil).String(); got != tt.free {

@@ -259,10 +259,16 @@ func (b *Backend) RemovePortForward(ctx context.Context, node, port string) (api
 	if err != nil {
 		return api.PortForward{}, err
 	}
-	if err := p.Propose(ctx, ipam.RemovePortForward{ListenPort: f.ListenPort}); err != nil {
+	companions, remaining := splitOtherProtocol(all, f, port)
+	var removals []ipam.Command
+	for _, companion := range companions {
+		removals = append(removals, ipam.RemovePortForward{ListenPort: companion.ListenPort})
+	}
+	if err := p.Propose(ctx, ipam.RemovePortForward{ListenPort: f.ListenPort}, removals...); err != nil {
 		return api.PortForward{}, err
 	}
-	out := withWarning(Describe(f), remainingFinding(all, f))
+	out := withWarning(Describe(f), remainingFinding(remaining, f))
+	out = withWarning(out, companionFinding(companions))
 	if _, err := b.ask(ctx, p, f.Node, api.PortForwardQuery{Index: indexOf(p)}); err != nil {
 		out.Problem = problem(out, f.Node, cause.Finding{
 			Code: cause.AgentDown, Mend: service.SilentAgent(f.Node, p.Monitored().ByName(f.Node)).Mend,
