@@ -5,7 +5,9 @@ SHELL       := /bin/bash
 
 # Named, since git looks for no owner then: root may build what another user has cloned.
 GIT     := git --git-dir=.git --work-tree=.
-VERSION ?= $(shell $(GIT) describe --tags --always --dirty 2>/dev/null || echo unknown)
+# The file VERSION has the release's number. The commit tells two builds apart: v0.2.0+1a2b3c4d.
+NUMBER  := v$(file <VERSION)
+VERSION ?= $(NUMBER)$(addprefix +,$(shell $(GIT) describe --always --dirty --abbrev=8 '--exclude=*' 2>/dev/null))
 COMMIT   = $(shell $(GIT) rev-parse HEAD 2>/dev/null)
 LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 
@@ -72,6 +74,7 @@ dist: build ## Make .deb, .rpm and .tar.gz for amd64 and arm64 in dist, with che
 # A tag with a hyphen is a pre-release, which GitHub does not serve as the latest release.
 .PHONY: release
 release: ## Publish the files of `make dist` as GitHub's release of the tag VERSION (needs gh)
+	@[ -n '$(filter $(NUMBER) $(NUMBER)-%,$(VERSION))' ] || { echo "release: the tag must be $(NUMBER), as in the file VERSION, not $(VERSION)" >&2; exit 1; }
 	@[ -n '$(DOWNLOAD_URL)' ] && grep -qsxF "stamped_url='$(DOWNLOAD_URL:%/=%)'" dist/install.sh || \
 		{ echo "release: run make dist and make release with the same DOWNLOAD_URL (docs/internals/releasing.md)" >&2; exit 1; }
 	gh release create '$(VERSION)' dist/* --verify-tag --title 'Stellar $(VERSION)' $(if $(findstring -,$(VERSION)),--prerelease) \

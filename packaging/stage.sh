@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Lays out the files of an installation, for the packages and for `make install`.
 #   stage.sh BIN ROOT    BIN: the built programs; ROOT: an empty directory
-# VERSION (of the project) and SOURCE_DATE_EPOCH (seconds) default to what git says. For programs
-# of another architecture, ARCH names it (as GOARCH), and STELLAR is a stellar that runs here.
+# VERSION is the programs' version. SOURCE_DATE_EPOCH (seconds) defaults to the commit's time. For
+# programs of another architecture, ARCH names it (as GOARCH), and STELLAR is a stellar that runs here.
 set -euo pipefail
 bin=$(realpath "$1") root=$(realpath "$2") stellar=$(realpath "${STELLAR:-$1/stellar}")
 cd "$(dirname "$0")/.."
@@ -11,22 +11,18 @@ umask 022
 
 # With explicit directories git accepts a checkout of another user.
 repo() { git --git-dir=.git --work-tree=. "$@" 2>/dev/null; }
-: "${VERSION:=$(repo describe --tags --always --dirty || echo unknown)}"
+: "${VERSION:?the Makefile sets it}"
 : "${SOURCE_DATE_EPOCH:=$(repo log -1 --format=%ct || echo 0)}"
 : "${ARCH:=$("$stellar" version --timeout 1ns | sed -n 's|^Client:.* linux/\([a-z0-9]*\).*|\1|p')}"
 export SOURCE_DATE_EPOCH
 
-# v1.2.3 → 1.2.3; v1.2.3-5-gabc → 1.2.3+5.gabc, later than 1.2.3; v1.3.0-rc.1 →
-# 1.3.0~rc.1, earlier than 1.3.0; without a tag the commit's date makes the order.
+# v1.2.3 → 1.2.3. v1.3.0-rc.1 → 1.3.0~rc.1, which is earlier than 1.3.0.
+# v1.2.3+abc → 1.2.3+TIME.abc, so that the commit's time orders the builds of one release.
 package_version() {
-  local v=${1#v} tail=
-  case "$v" in *-dirty) tail=+dirty v=${v%-dirty} ;; esac
-  if [[ $v =~ ^(.*)-([0-9]+)-(g[0-9a-f]+)$ ]]; then
-    v=${BASH_REMATCH[1]} tail=+${BASH_REMATCH[2]}.${BASH_REMATCH[3]}$tail
-  elif ! [[ $v =~ ^[0-9]+\.[0-9] ]]; then
-    v=0.0.0~$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S).${v//[^A-Za-z0-9]/.}
-  fi
-  echo "${v/-/\~}$tail" | tr -- '-' '.'
+  local release=${1%%+*} build=
+  release=${release#v}
+  [[ $1 != *+* ]] || build=+$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S).${1#*+}
+  echo "${release/-/\~}$build" | tr -- '-' '.'
 }
 version=$(package_version "$VERSION")
 

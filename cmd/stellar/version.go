@@ -12,7 +12,7 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// Set by the linker: -X main.version=v1.2.3 -X main.commit=abcdef.
+// The Makefile sets these through the linker, from the file VERSION and from git.
 var (
 	version = "dev"
 	commit  = ""
