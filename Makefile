@@ -323,7 +323,7 @@ generate: ## Make the generated code anew (needs protoc and clang: `make deps`)
 .PHONY: generate-docs
 generate-docs: ## Make the pages of docs anew that follow from the code
 	$(GO) run ./cmd/stellar reference docs
-	$(GO) test -count 1 -run '^TestDocumentation$$' ./api/peerapi ./internal/testx/bench -update
+	$(GO) test -count 1 -run '^TestDocumentation$$' ./api/peerapi ./internal/archtest ./internal/testx/bench -update
 
 .PHONY: docs
 docs: ## The documentation as a site in .cache/site, every warning an error

@@ -62,7 +62,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		passTime:   timing(reg, "stellar_reconcile_duration_seconds", "Duration of one reconciliation of a container."),
 		steps:      counters(reg, "stellar_reconcile_actions_total", "Steps executed while reconciling containers.", "action", slices.Collect(maps.Values(stepNames))),
 		rejections: counters(reg, "stellar_label_rejections_total", "Containers rejected, by reason.", "reason", rejectionReasons),
-		grades:     counters(reg, "stellar_endpoint_ready_total", "Endpoints attached, by readiness relative to the start of the container's process.", "grade", grades),
+		grades:     counters(reg, "stellar_endpoint_ready_total", "Endpoints attached, by readiness relative to the start of the container's process: `sync` (the client waited), `held`, `early`, `late` or `adopted`.", "grade", grades),
 		connected:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "stellar_containerd_connected", Help: "1 while containerd answers."}),
 	}
 	for _, source := range attachSources {
@@ -118,8 +118,8 @@ func okOrError(err error) string {
 }
 
 var (
-	endpointsDesc = prometheus.NewDesc("stellar_endpoints", "Containers that ask for a network, by state and by how early they were ready.", []string{"state", "grade"}, nil)
-	queueDesc     = prometheus.NewDesc("stellar_reconcile_queue", "Containers whose reconciliation is queued, delayed or running.", []string{"state"}, nil)
+	endpointsDesc = prometheus.NewDesc("stellar_endpoints", "Endpoints, one for each network of a container, by state and by how early they were ready.", []string{"state", "grade"}, nil)
+	queueDesc     = prometheus.NewDesc("stellar_reconcile_queue", "Containers whose reconciliation is `due`, scheduled for `later`, or `working`.", []string{"state"}, nil)
 )
 
 var states = []State{StatePending, StateBound, StateAttached, StateProvisional, StateShared, StateRetrying, StateRejected}

@@ -14,7 +14,7 @@ import (
 )
 
 // BenchmarkTable measures a node, a cluster and its peers and prints one table;
-// `make bench` runs it. A section needs a floor or a figure in docs/performance.md. See envJSON
+// `make bench` runs it. A section needs a floor or a figure in the documentation. See envJSON
 // and envQuick.
 func BenchmarkTable(b *testing.B) {
 	t := newTable(b)

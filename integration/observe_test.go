@@ -19,7 +19,6 @@ import (
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
-	"stellar.io/stellar/raftstore/telemetry"
 )
 
 // get asks the agent's port for metrics and health, from inside its host.
@@ -93,7 +92,7 @@ func (n *node) scrape(all map[string]family) {
 	}
 }
 
-// documentedMetrics are the tables of docs/metrics.md, and Raft's other metrics, which only their help texts describe.
+// documentedMetrics are the tables of docs/metrics.md.
 func documentedMetrics(t *testing.T) map[string]family {
 	t.Helper()
 	page, err := os.ReadFile("../docs/metrics.md")
@@ -101,9 +100,6 @@ func documentedMetrics(t *testing.T) map[string]family {
 		t.Fatal(err)
 	}
 	out := map[string]family{}
-	for _, metric := range telemetry.Metrics() {
-		out[metric.Name()] = family{kind: string(metric.Type), labels: strings.Fields(metric.Label)}
-	}
 	for line := range strings.Lines(string(page)) {
 		if m := docLine.FindStringSubmatch(line); m != nil {
 			f := family{kind: m[2]}

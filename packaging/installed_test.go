@@ -5,7 +5,6 @@ package packaging
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"stellar.io/stellar/internal/testx/wait"
@@ -26,37 +25,11 @@ func (b *bed) installed() {
 	if out, err := b.try("systemd-analyze", "verify", "stellar.service"); err != nil || strings.Contains(out, "stellar") {
 		b.t.Errorf("systemd-analyze verify: %v %s", err, out)
 	}
-	b.sampled()
 	b.reloaded()
 	b.members()
 	b.joinsGroupAsInGuide()
 	b.manuals()
 	b.settings()
-}
-
-// sampled: docs/metrics.md shows the checks that a node has, all of them.
-func (b *bed) sampled() {
-	b.t.Helper()
-	page, err := os.ReadFile("../docs/metrics.md")
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	_, sample, _ := strings.Cut(string(page), "\nCHECK ")
-	sample, _, _ = strings.Cut(sample, "\n```")
-	_, real, _ := strings.Cut(b.run("stellar", "status"), "CHECK ")
-	if got, want := firstWords(sample), firstWords(real); len(want) < 10 || !slices.Equal(got, want) {
-		b.t.Errorf("docs/metrics.md shows the checks %q, `stellar status` %q", got, want)
-	}
-}
-
-// firstWords are those of the lines of a table but its head.
-func firstWords(table string) (words []string) {
-	for i, line := range strings.Split(strings.TrimSpace(table), "\n") {
-		if f := strings.Fields(line); i > 0 && len(f) > 0 {
-			words = append(words, f[0])
-		}
-	}
-	return words
 }
 
 // reloaded: a reload has the running agent read its log level anew.

@@ -13,7 +13,7 @@ import (
 )
 
 // TestEveryCauseHasARow requires one row in cause.Kinds for each declared code, and for each status check that a component
-// reports. TestCodesAreExplained then requires the manual's row.
+// reports. TestDocumentation then requires the row's meaning.
 func TestEveryCauseHasARow(t *testing.T) {
 	fset := token.NewFileSet()
 	declared := map[string]string{} // the values by qualified name, such as "cause.Kernel"

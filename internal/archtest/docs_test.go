@@ -86,7 +86,7 @@ func anchor(heading string, mkdocs bool) string {
 }
 
 // documents returns all Markdown of the repository by path: what is in docs, the
-// files beside go.mod, and testdata/README.md.
+// files beside go.mod, the examples' pages, and testdata/README.md.
 func documents(t *testing.T) map[string]document {
 	t.Helper()
 	all := map[string]document{proofsPage: readDocument(t, proofsPage)}
@@ -97,14 +97,16 @@ func documents(t *testing.T) map[string]document {
 	for _, path := range top {
 		all[filepath.Base(path)] = readDocument(t, filepath.Base(path))
 	}
-	err = fs.WalkDir(os.DirFS(root), "docs", func(path string, _ fs.DirEntry, err error) error {
-		if err == nil && strings.HasSuffix(path, ".md") {
-			all[path] = readDocument(t, path)
+	for _, dir := range []string{"docs", "examples"} {
+		err := fs.WalkDir(os.DirFS(root), dir, func(path string, _ fs.DirEntry, err error) error {
+			if err == nil && strings.HasSuffix(path, ".md") {
+				all[path] = readDocument(t, path)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 	if len(all) < 10 {
 		t.Fatalf("%d documents", len(all))
@@ -112,8 +114,17 @@ func documents(t *testing.T) map[string]document {
 	return all
 }
 
+// isInternal reports whether a page describes Stellar's internals.
+func isInternal(path string) bool { return strings.HasPrefix(path, "docs/internals/") }
+
+// isForUsers reports whether a document belongs to the manual.
+func isForUsers(path string) bool {
+	return !isInternal(path) && path != "CONTRIBUTING.md" && path != proofsPage
+}
+
 // TestDocumentLinks: each relative link leads to a file, and to a heading of it. A page
-// of docs links to pages and images of docs only: as a site it has nothing else.
+// of docs links to pages and images of docs only: as a site it has nothing else. The manual
+// needs no page of the internals.
 func TestDocumentLinks(t *testing.T) {
 	t.Parallel()
 	all := documents(t)
@@ -135,6 +146,8 @@ func TestDocumentLinks(t *testing.T) {
 				case err != nil:
 					t.Errorf("%s: the link to %s leads nowhere", path, m[1])
 				case strings.HasPrefix(target, "docs/images/"):
+				case isForUsers(path) && isInternal(target):
+					t.Errorf("%s is for users, and links to %s: state the fact in the manual", path, target)
 				case strings.HasPrefix(path, "docs/") && (!ok || !strings.HasPrefix(target, "docs/")):
 					t.Errorf("%s: %s is no page of docs, name it without a link", path, m[1])
 				case head != "" && !slices.Contains(page.anchors, head):
@@ -148,7 +161,7 @@ func TestDocumentLinks(t *testing.T) {
 	}
 }
 
-// TestDocumentNavigation: mkdocs.yml names each page of docs once, and nothing else.
+// TestDocumentNavigation: mkdocs.yml names each page of the manual once, and nothing else.
 func TestDocumentNavigation(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join(root, "mkdocs.yml"))
@@ -166,13 +179,16 @@ func TestDocumentNavigation(t *testing.T) {
 	}
 	for path := range documents(t) {
 		page, ok := strings.CutPrefix(path, "docs/")
-		if ok && !slices.Contains(nav, page) {
+		if ok && isForUsers(path) && !slices.Contains(nav, page) {
 			t.Errorf("mkdocs.yml does not lead to docs/%s: add it to nav, with the title that readers look for", page)
 		}
 	}
 	for _, page := range nav {
 		if _, err := os.Stat(filepath.Join(root, "docs", page)); err != nil {
 			t.Errorf("mkdocs.yml names docs/%s, which is not there", page)
+		}
+		if isInternal("docs/" + page) {
+			t.Errorf("mkdocs.yml names docs/%s, but the menu is only for users", page)
 		}
 	}
 }

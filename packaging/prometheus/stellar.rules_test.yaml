@@ -495,7 +495,7 @@ tests:
           - exp_labels: {instance: 'a', job: 'stellar', severity: 'warning'}
             exp_annotations:
               runbook: '/usr/share/doc/stellar/metrics.md#stellarfolloweralone'
-              summary: 'a follows no server'
+              summary: 'a follows no control node'
   - name: StellarFollowerBehind
     interval: 1m
     input_series:
@@ -510,7 +510,7 @@ tests:
           - exp_labels: {instance: 'a', job: 'stellar', severity: 'warning'}
             exp_annotations:
               runbook: '/usr/share/doc/stellar/metrics.md#stellarfollowerbehind'
-              summary: 'a is 2500 entries behind the server that it follows'
+              summary: 'a is 2500 entries behind the control node that it follows'
   - name: StellarFollowersCut
     interval: 1m
     input_series:

@@ -13,7 +13,7 @@ func Metrics() []Metric {
 		{Counter, "raft.state.leader", "Times that this node became the leader.", ""},
 		{Counter, "raft.transition.heartbeat_timeout", "Times that no heartbeat of a leader came in time.", ""},
 		{Counter, "raft.transition.leader_lease_timeout", "Times that this node stepped down because it lost its quorum.", ""},
-		{Gauge, "raft.peers", "Servers in the configuration, as their leader knows it.", ""},
+		{Gauge, "raft.peers", "Members of the configuration, as their leader knows it.", ""},
 		{Gauge, "raft.commitNumLogs", "Entries in the last batch that was committed.", ""},
 		{Gauge, "raft.leader.dispatchNumLogs", "Entries in the last batch that the leader wrote.", ""},
 		{Gauge, "raft.fsm.lastRestoreDuration", "Milliseconds that the last restore of a snapshot took.", ""},

@@ -1,6 +1,6 @@
 // Package cause declares each cause that `stellar status`, `stellar check` and `stellar trace` can name: its code, and
 // its properties in the table Kinds. The package also has the internal form of a finding, and the fixes that several
-// commands print. docs/troubleshooting.md explains each code.
+// commands print. docs/causes.md is generated from the table.
 package cause
 
 import "strings"

@@ -12,6 +12,9 @@ type Kind struct {
 	Traits Traits
 	// Report applies if the code is the name of a status check.
 	Report Report
+	// Meaning is the row of docs/causes.md, in Markdown. It names a remedy only if the findings' fixes lack that remedy.
+	// The prefix "Status check: " puts the row into the page's second table.
+	Meaning string
 }
 
 // Scope says which nodes can notice a cause, and so how `stellar check --all-nodes` merges their equal findings.

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -303,25 +301,9 @@ func connected(prefix string, table uint32) nlx.TableRoute {
 	return nlx.TableRoute{Route: nlx.Route{Dst: netip.MustParsePrefix(prefix), Index: 9, Type: unix.RTN_UNICAST, Scope: unix.RT_SCOPE_LINK}, Table: table}
 }
 
-// TestCodesAreExplained requires a row in the manual for each row of the table of causes, and a row in that table for the
-// code of each broken set-up.
-func TestCodesAreExplained(t *testing.T) {
+// TestSetupsHaveKnownCodes requires a row in the table of causes for the code of each broken set-up.
+func TestSetupsHaveKnownCodes(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/troubleshooting.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var firstCells string
-	for line := range strings.Lines(string(page)) {
-		if cells := strings.Split(line, "|"); len(cells) > 2 {
-			firstCells += cells[1]
-		}
-	}
-	for _, k := range cause.Kinds {
-		if !strings.Contains(firstCells, "`"+k.Code+"`") {
-			t.Errorf("docs/troubleshooting.md has no row for %s", k.Code)
-		}
-	}
 	list, err := broken.Load("../../../testdata/broken")
 	if err != nil {
 		t.Fatal(err)

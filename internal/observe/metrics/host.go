@@ -46,7 +46,7 @@ func ways(s scrape, m *routes.Manager) {
 		}
 	}
 	for state, count := range states {
-		s.gauge("stellar_routes", "Routes to other nodes by state, at the last check.", float64(count), "state", string(state))
+		s.gauge("stellar_routes", "Routes to other nodes by state, at the last check; `unreachable` means that IPv6 has no path.", float64(count), "state", string(state))
 	}
 	conditions := map[string]int{"rp_filter": 0, "carrier": 0, "overlap": 0}
 	for _, found := range m.Conditions() {
@@ -61,7 +61,7 @@ func ways(s scrape, m *routes.Manager) {
 func FastPath(n *netsetup.Network) prometheus.Collector {
 	return collector(func(s scrape) {
 		if status := n.FastPath(); status.Enabled {
-			s.counter("stellar_fast_path_packets_total", "Packets that the fast path has forwarded.", float64(status.Packets))
+			s.counter("stellar_fast_path_packets_total", "Packets that the fast path has forwarded; absent while it is off.", float64(status.Packets))
 		}
 	})
 }

@@ -34,7 +34,7 @@ func Leases(m *networks.Manager, a Agent, c Cluster) prometheus.Collector {
 		for state, count := range map[string]int{
 			"bound": n.Bound, "attached": n.Attached, "cooling": n.Cooling, "free": n.Free, "reserved": n.Reserved,
 		} {
-			s.gauge("stellar_ipam_addresses", "Addresses of this node's subnet by state; they add up to the subnet.", float64(count), "state", state)
+			s.gauge("stellar_ipam_addresses", "Addresses of this node's subnet of `default` by state; they add up to the subnet.", float64(count), "state", state)
 		}
 		s.gauge("stellar_ipam_provisional_leases", "Bound and attached addresses that no leader has confirmed.", float64(provisional))
 		s.gauge("stellar_ipam_leaks", "Addresses held by containers that this node does not know; see `stellar ipam check`.", float64(leaks(m, a)))
@@ -74,11 +74,11 @@ func cluster(s scrape, c Cluster) {
 			}
 		}
 	})
-	s.gauge("stellar_ipam_subnets_capacity", "Subnets that the network is divided into.", float64(capacity))
+	s.gauge("stellar_ipam_subnets_capacity", "Subnets that the network `default` is divided into.", float64(capacity))
 	for state, count := range map[string]int{
 		"held": subnets[ipam.Held], "quarantined": subnets[ipam.Quarantined], "free": capacity - subnets[ipam.Held] - subnets[ipam.Quarantined],
 	} {
-		s.gauge("stellar_ipam_subnets", "Subnets of the network by state, as this node's replica has them.", float64(count), "state", state)
+		s.gauge("stellar_ipam_subnets", "Subnets of the network `default` by state, as this node's replica has them.", float64(count), "state", state)
 	}
 	for network, count := range used {
 		s.gauge("stellar_network_addresses", "Addresses in use in the cluster by network, as this node's replica has them.", float64(count), "network", network)

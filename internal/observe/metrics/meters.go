@@ -40,7 +40,7 @@ func New(reg prometheus.Registerer) *Meters {
 		fsyncErrors: prometheus.NewCounter(counter("stellar_journal_fsync_errors_total", "Fsyncs of the journal that failed.")),
 		routeSyncs:  prometheus.NewHistogramVec(histogram("stellar_route_sync_duration_seconds", "Time of one comparison of the routes with the kernel's.", 0.0001, 16), []string{"result"}),
 		routeWrites: prometheus.NewCounter(counter("stellar_route_changes_total", "Routes that were added, replaced and deleted.")),
-		asked:       prometheus.NewCounterVec(counter("stellar_peer_requests_total", "Requests sent to other nodes."), []string{"node", "result"}),
+		asked:       prometheus.NewCounterVec(counter("stellar_peer_requests_total", "Requests sent to other nodes; `unreachable` got no answer, and `refused` got an error."), []string{"node", "result"}),
 		askedTime:   prometheus.NewHistogramVec(histogram("stellar_peer_request_duration_seconds", "Time from a request to another node to the beginning of its answer.", 0.0005, 15), []string{"procedure"}),
 		served:      prometheus.NewCounterVec(counter("stellar_peer_served_total", "Requests of other nodes that were answered."), []string{"procedure", "result"}),
 	}

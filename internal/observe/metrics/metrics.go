@@ -1,5 +1,5 @@
 // Package metrics knows what is measured: the name, the labels and the meaning of each
-// metric of the agent, and where its value is read. docs/metrics.md has them all.
+// metric of the agent, and where its value is read. docs/metrics.md is generated from the declarations.
 //
 // What is counted as it happens is in Meters. The rest is read from the parts when a
 // scrape asks, so that nothing is counted twice.

@@ -48,7 +48,7 @@ func Process(v api.VersionInfo, logged func() map[string]uint64, n Node) *promet
 func node(s scrape, n Node) {
 	s.truth("stellar_node_fenced", "1 when this node was removed or left behind: it binds no new address.", n.Fenced() != nil)
 	if silence, known := n.Silence(); known {
-		s.gauge("stellar_leader_silence_seconds", "Time since the last contact with a leader, across restarts and reboots.", silence.Seconds())
+		s.gauge("stellar_leader_silence_seconds", "Time since the last contact with a leader, across restarts and reboots, and at most `contact-limit`.", silence.Seconds())
 	}
 	if tls := n.Certificates(); tls != nil {
 		if until, ok := tls.Expires(); ok {

@@ -18,7 +18,7 @@ func Peers(snapshot func() monitor.Snapshot) prometheus.Collector {
 			seen[p.Name] = true
 			s <- prometheus.MustNewConstMetric(path, prometheus.GaugeValue, 1, p.Name, p.Path)
 			if p.State == monitor.Alive || p.Down() {
-				s.truth("stellar_peer_up", "1 while another node's machine answers probes, 0 when it has stopped.", p.State == monitor.Alive, "node", p.Name)
+				s.truth("stellar_peer_up", "1 while another node's machine answers probes, 0 when it has stopped; absent while that is unknown.", p.State == monitor.Alive, "node", p.Name)
 			}
 			if p.RTT > 0 {
 				s.gauge("stellar_peer_round_trip_seconds", "Round trip of the last answered probe of another node.", p.RTT.Seconds(), "node", p.Name)

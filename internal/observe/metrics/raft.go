@@ -44,7 +44,7 @@ func raft(s scrape, store *raftstore.Store, stats raftstore.Stats) {
 		s.gauge("stellar_raft_snapshot_bytes", "Size of the last snapshot.", float64(size))
 	}
 	s.gauge("stellar_raft_log_bytes", "Size of the log's file.", float64(stats.LogBytes))
-	const peers = "Servers in Raft's configuration."
+	const peers = "Members of Raft's configuration."
 	s.gauge("stellar_raft_peers", peers, float64(stats.Voters), "voter", "true")
 	s.gauge("stellar_raft_peers", peers, float64(stats.Servers-stats.Voters), "voter", "false")
 	silent := 0
@@ -53,23 +53,23 @@ func raft(s scrape, store *raftstore.Store, stats raftstore.Stats) {
 			silent++
 		}
 	}
-	s.gauge("stellar_raft_peers_silent", "Servers that do not answer this node while it leads; 0 elsewhere.", float64(silent))
+	s.gauge("stellar_raft_peers_silent", "Members of Raft that do not answer this node while it leads; 0 elsewhere.", float64(silent))
 	s.truth("stellar_raft_fsm_failed", "1 when a committed entry could not be applied.", stats.FSMError != nil)
 	s.gauge("stellar_raft_disk_busy_seconds", "Duration of the log write in progress; 0 if there is none.", stats.DiskBusy.Seconds())
 	s.truth("stellar_raft_disk_failed", "1 when the last write to the log failed, or hangs.", stats.DiskHung || stats.DiskError != nil)
 }
 
 func following(s scrape, stats raftstore.Stats) {
-	s.truth("stellar_follow_connected", "1 while this node follows a server; absent on a member of Raft.", stats.Following != "")
-	s.gauge("stellar_follow_behind", "Entries that this node is behind the server that it follows; absent on a member of Raft.", float64(stats.Behind))
+	s.truth("stellar_follow_connected", "1 while this node follows a control node; absent on a member of Raft.", stats.Following != "")
+	s.gauge("stellar_follow_behind", "Entries that this node is behind the control node that it follows; absent on a member of Raft.", float64(stats.Behind))
 	s.counter("stellar_follow_snapshots_received_total", "Snapshots that this follower was sent; absent on a member of Raft.", float64(stats.Received))
 }
 
 func followers(s scrape, store *raftstore.Store, stats raftstore.Stats) {
-	s.gauge("stellar_followers", "Nodes that follow this server at present.", float64(stats.Followers))
-	s.gauge("stellar_followers_behind_max", "Entries that the slowest follower of this server was not sent yet.", float64(store.SlowestBehind()))
+	s.gauge("stellar_followers", "Nodes that follow this control node at present.", float64(stats.Followers))
+	s.gauge("stellar_followers_behind_max", "Entries that the slowest follower of this control node was not sent yet.", float64(store.SlowestBehind()))
 	s.counter("stellar_followers_cut_total", "Followers that were disconnected for reading too slowly.", float64(stats.FollowersCut))
-	s.gauge("stellar_follow_log_entries", "Entries that this server keeps for followers.", float64(stats.FollowLog))
-	s.gauge("stellar_follow_log_bytes", "Size of the entries that this server keeps for followers.", float64(stats.FollowBytes))
-	s.counter("stellar_follow_snapshots_sent_total", "Snapshots that this server has sent to followers.", float64(stats.SnapshotsSent))
+	s.gauge("stellar_follow_log_entries", "Entries that this control node keeps for followers.", float64(stats.FollowLog))
+	s.gauge("stellar_follow_log_bytes", "Size of the entries that this control node keeps for followers.", float64(stats.FollowBytes))
+	s.counter("stellar_follow_snapshots_sent_total", "Snapshots that this control node has sent to followers.", float64(stats.SnapshotsSent))
 }

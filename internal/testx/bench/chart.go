@@ -27,7 +27,7 @@ const (
 func chart(rows map[string]Row) string {
 	var body strings.Builder
 	y := 0
-	for _, table := range allTables() {
+	for _, table := range detailTables {
 		for _, f := range table.figures {
 			if f.chart != "" {
 				y = panel(&body, y, f, rows) + panelGap

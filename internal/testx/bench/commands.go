@@ -10,7 +10,7 @@ const (
 
 // wholeCommand shows the time of a command with the label, beside its time without a network and with CNI's bridge.
 func wholeCommand(label, source string) figure {
-	return figure{label: label, source: source + ": with the label", beside: []baseline{{"no network", source}, {"CNI's bridge", source + ": with the bridge"}}}
+	return figure{label: label, source: source + ": with the label", beside: []baseline{{"without a network", source}, {"with CNI's bridge", source + ": with the bridge"}}}
 }
 
 // addedTime returns the name of the ratio of the times that a bridge and the label add to a command.

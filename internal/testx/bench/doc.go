@@ -15,9 +15,9 @@ const minTailSamples = 100
 
 // Documentation is what a report contributes to the manual.
 type Documentation struct {
-	Page       string // Markdown for docs/performance.md: the README's table, the chart and all other tables
-	Benchmarks string // Markdown for docs/internals/benchmarks.md: the detailed tables
 	Headline   string // Markdown for README.md; each of its figures is in Page
+	Page       string // Markdown for docs/limits.md
+	Benchmarks string // Markdown for docs/internals/benchmarks.md: the chart and all other tables
 	Chart      string // docs/images/performance.svg
 }
 
@@ -31,20 +31,22 @@ func (r Report) Documentation() (Documentation, error) {
 		return Documentation{}, err
 	}
 	return Documentation{
-		Page: r.tables(rows), Benchmarks: r.details(rows), Headline: r.headline(rows), Chart: chart(rows),
+		Headline: r.summary(readmeFigures, rows), Page: r.summary(mainFigures, rows), Benchmarks: r.details(rows), Chart: chart(rows),
 	}, nil
 }
 
-// sources returns the names of all rows that the page shows.
-func sources() (names []string) {
-	for _, table := range allTables() {
-		for _, f := range table.figures {
-			names = append(names, f.sources()...)
-		}
+func sourcesOf(figures []figure) (names []string) {
+	for _, f := range figures {
+		names = append(names, f.sources()...)
 	}
-	names = append(names, headlineSources()...)
-	for _, r := range peerRatios {
-		names = append(names, r.sources...)
+	return names
+}
+
+// sources returns the names of all rows that the documentation shows, or that have a target.
+func sources() []string {
+	names := sourcesOf(mainFigures)
+	for _, table := range detailTables {
+		names = append(names, sourcesOf(table.figures)...)
 	}
 	for _, c := range dockerComparisons {
 		names = append(names, c.all()...)
@@ -94,87 +96,99 @@ func (r Report) measuredOn(figures []figure) string {
 	if len(r.machines(sources(), Machine.String)) == 1 {
 		return ""
 	}
-	var names []string
-	for _, f := range figures {
-		names = append(names, f.source)
-	}
 	describe := func(m Machine) string { return m.CPU + ", Linux " + m.withoutKernelSuffix().Kernel }
-	return "on " + strings.Join(r.machines(names, describe), " and ") + " "
+	return "on " + strings.Join(r.machines(sourcesOf(figures), describe), " and ") + " "
 }
 
-func (r Report) tables(rows map[string]Row) string {
+// summary returns a table for users. It names the size of the machines, and shows only medians.
+func (r Report) summary(figures []figure, rows map[string]Row) string {
+	machines := r.machines(sourcesOf(figures), func(m Machine) string {
+		return fmt.Sprintf("%d cores, Linux %s", m.Cores, m.withoutKernelSuffix().Kernel)
+	})
+	var out strings.Builder
+	fmt.Fprintf(&out, "| measured on %s | Stellar |\n|---|---|\n", strings.Join(machines, " and "))
+	for _, f := range figures {
+		out.WriteString(f.line(rows, ""))
+	}
+	return out.String()
+}
+
+// details returns the machines, the chart and the tables of docs/internals/benchmarks.md.
+func (r Report) details(rows map[string]Row) string {
 	var out strings.Builder
 	out.WriteString("Measured on:\n\n")
 	for _, m := range r.machines(sources(), func(m Machine) string { return m.withoutKernelSuffix().String() }) {
 		fmt.Fprintf(&out, "* %s\n", m)
 	}
-	out.WriteString("\n## Main figures\n\n" + r.headline(rows))
-	out.WriteString("\n## Beside other programs\n\n" + peerRatioTable(rows))
-	out.WriteString("\n![Bar chart of Stellar beside Swarm, CNI's plugins and CoreDNS](images/performance.svg)\n")
-	for _, table := range page {
-		out.WriteString(r.section(table, rows))
+	out.WriteString("\n![Bar chart of Stellar beside Swarm, CNI's plugins and CoreDNS](../images/performance.svg)\n")
+	for _, t := range detailTables {
+		fmt.Fprintf(&out, "\n## %s\n\n| %s| Stellar |\n|---|---|\n", t.title, r.measuredOn(t.figures))
+		for _, f := range t.figures {
+			out.WriteString(f.line(rows, tail(rows[f.source])))
+		}
 	}
-	return out.String()
-}
-
-// details returns the tables that only docs/internals/benchmarks.md has.
-func (r Report) details(rows map[string]Row) string {
-	out := "## Traffic with Docker\n\n" + dockerRatioTable(rows)
-	for _, table := range detailTables {
-		out += r.section(table, rows)
-	}
-	return out
-}
-
-// section returns a table below its heading, as Markdown.
-func (r Report) section(t table, rows map[string]Row) string {
-	var out strings.Builder
-	fmt.Fprintf(&out, "\n## %s\n\n| %s| Stellar | compared with |\n|---|---|---|\n", t.title, r.measuredOn(t.figures))
-	for _, f := range t.figures {
-		out.WriteString(f.line(rows, tail(rows[f.source])))
-	}
+	out.WriteString("\n## Traffic with Docker\n\n" + dockerRatioTable(rows))
 	return out.String()
 }
 
 // line returns the figure as a line of a Markdown table. suffix follows Stellar's value.
 func (f figure) line(rows map[string]Row, suffix string) string {
+	if f.ratios != nil {
+		return fmt.Sprintf("| %s | %s than %s |\n", f.label, f.ratioRange(rows), f.against)
+	}
 	row, show := rows[f.source], median
 	if f.share {
 		show = share
 	}
-	return fmt.Sprintf("| %s | %s%s | %s |\n", f.label, show(row), suffix, besideText(f.beside, rows, show))
+	texts := []string{show(row) + suffix}
+	for _, b := range f.beside {
+		texts = append(texts, fmt.Sprintf("%s %s (%s)", comparative(row, rows[b.source]), b.label, show(rows[b.source])))
+	}
+	return fmt.Sprintf("| %s | %s |\n", f.label, strings.Join(texts, ", "))
 }
 
-// peerRatioTable returns peerRatios as a Markdown table.
-func peerRatioTable(rows map[string]Row) string {
-	var out strings.Builder
-	out.WriteString("| | Stellar | compared with |\n|---|---|---|\n")
-	for _, r := range peerRatios {
-		fmt.Fprintf(&out, "| %s | %s | %s |\n", r.label, ratioRange(r.sources, rows), r.against)
+// comparative says in words how a measurement compares with its baseline. A difference of up to 1% counts as none.
+func comparative(row, baseline Row) string {
+	higher, lower, equal := "faster than", "slower than", "as fast as"
+	if isAmount := row.Unit == "%" || row.Unit == "MB"; isAmount {
+		higher, lower, equal = "more than", "less than", "as much as"
+	} else if row.Better == Less {
+		higher, lower = lower, higher
 	}
-	return out.String()
+	switch {
+	case math.Abs(row.P50-baseline.P50) <= baseline.P50/100:
+		return equal
+	case row.P50 > baseline.P50:
+		return higher
+	}
+	return lower
 }
 
-// ratioRange formats the lowest and the highest of the named ratios.
-func ratioRange(names []string, rows map[string]Row) string {
-	var values []float64
-	for _, name := range names {
-		values = append(values, rows[name].P50)
+// ratioRange says in words how much faster or slower Stellar is, from the worst of the figure's ratios to the best.
+func (f figure) ratioRange(rows map[string]Row) string {
+	var gains []int // in percent; negative where Stellar is slower
+	for _, name := range f.ratios {
+		gain := int(math.Round(100 * (rows[name].P50 - 1)))
+		if f.ofTimes {
+			gain = -gain
+		}
+		gains = append(gains, gain)
 	}
-	lowest, highest := fmt.Sprintf("%.2f×", slices.Min(values)), fmt.Sprintf("%.2f×", slices.Max(values))
-	if lowest == highest {
-		return lowest
+	switch worst, best := slices.Min(gains), slices.Max(gains); {
+	case worst >= 0:
+		return percentRange(worst, best) + " faster"
+	case best <= 0:
+		return percentRange(-best, -worst) + " slower"
+	default:
+		return fmt.Sprintf("from %d%% slower to %d%% faster", -worst, best)
 	}
-	return lowest + " to " + highest
 }
 
-// besideText lists the figures with which a figure is compared.
-func besideText(baselines []baseline, rows map[string]Row, show func(Row) string) string {
-	var texts []string
-	for _, b := range baselines {
-		texts = append(texts, b.label+": "+show(rows[b.source]))
+func percentRange(low, high int) string {
+	if low == high {
+		return fmt.Sprintf("%d%%", low)
 	}
-	return strings.Join(texts, "; ")
+	return fmt.Sprintf("%d%% to %d%%", low, high)
 }
 
 func median(r Row) string { return rounded(r.P50, r.Unit) }

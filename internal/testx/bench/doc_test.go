@@ -5,7 +5,6 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -27,17 +26,13 @@ func TestDocumentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	figures := regexp.MustCompile(`[\d.,]+(?:×|%| [A-Za-zµ/]*(?:B|s)\b)`).FindAllString(doc.Headline, -1)
-	if len(figures) < len(headlineRows) {
-		t.Errorf("the README's figures are not all recognized: %q", figures)
-	}
-	for _, figure := range figures {
-		if !strings.Contains(doc.Page, " "+figure) {
-			t.Errorf("the README has the figure %q, and docs/performance.md does not: add its row to page", figure)
+	for line := range strings.Lines(doc.Headline) {
+		if !strings.HasPrefix(line, "| measured on") && !strings.Contains(doc.Page, line) {
+			t.Errorf("docs/limits.md lacks the README's line %q: add its figure to mainFigures", line)
 		}
 	}
 	for name, want := range map[string]string{
-		"README.md": doc.Headline, "docs/performance.md": doc.Page, "docs/internals/benchmarks.md": doc.Benchmarks, "docs/images/performance.svg": doc.Chart,
+		"README.md": doc.Headline, "docs/limits.md": doc.Page, "docs/internals/benchmarks.md": doc.Benchmarks, "docs/images/performance.svg": doc.Chart,
 	} {
 		path := filepath.Join(root, name)
 		got, err := os.ReadFile(path)
@@ -77,15 +72,12 @@ func TestRender(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct{ text, want string }{
-		{doc.Page, "| DNS queries, 10,000 names | 100 ms (p99: 2.50 ms) | CoreDNS: 100 ms |"},
-		{doc.Headline, "| the same, 16 at once | 100 ms | no network: 100 ms; CNI's bridge: 100 ms |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
-		{doc.Headline, "where the CPU is the limit | 99.95× | a host without Stellar |"},
-		{doc.Headline, "100 Mbit/s | 100 ms | bare WireGuard: 100 ms; `ssh -R`: 100 ms |"},
-		{doc.Headline, "50 at a time | 1,999 of 2,000 |"},
-		{doc.Page, "that Stellar manages | 99.95× | Swarm's overlay |"},
+		{doc.Headline, "with the label | 100 ms, as fast as without a network (100 ms), as fast as with CNI's bridge (100 ms) |"},
+		{doc.Headline, "| 9895% faster than without Stellar |"},
+		{doc.Page, "50 at a time | 1,999 of 2,000, "},
+		{doc.Benchmarks, "| DNS queries, 10,000 names | 100 ms (p99: 2.50 ms), as fast as CoreDNS (100 ms) |"},
 		{doc.Benchmarks, "| managed network / Swarm | Docker 28 | 99.95× | 99.95× | 99.95× | 99.95× |"},
-		{doc.Page, "[fast path](fast-path.md)"},
 		{doc.Chart, ">CoreDNS<"},
 	} {
 		if !strings.Contains(tc.text, tc.want) {
@@ -144,26 +136,39 @@ func TestRounded(t *testing.T) {
 	}
 }
 
+// TestRatioRange also checks that ratios which scatter around 1 do not hide behind their median.
 func TestRatioRange(t *testing.T) {
 	t.Parallel()
-	rows := map[string]Row{"a": {P50: 1.2}, "b": {P50: 0.8}, "c": {P50: 1.201}}
-	for want, names := range map[string][]string{"0.80× to 1.20×": {"a", "b", "c"}, "1.20×": {"a", "c"}} {
-		if got := ratioRange(names, rows); got != want {
-			t.Errorf("ratioRange(%q) = %q, want %q", names, got, want)
+	rows := map[string]Row{"a": {P50: 1.2}, "b": {P50: 0.8}, "c": {P50: 1.201}, "d": {P50: 0.95}}
+	for want, f := range map[string]figure{
+		"from 20% slower to 20% faster": {ratios: []string{"a", "b", "c"}},
+		"20% faster":                    {ratios: []string{"a", "c"}},
+		"5% to 20% slower":              {ratios: []string{"b", "d"}},
+		"20% slower":                    {ratios: []string{"a"}, ofTimes: true},
+	} {
+		if got := f.ratioRange(rows); got != want {
+			t.Errorf("%+v: got %q, want %q", f, got, want)
 		}
 	}
 }
 
-// TestHeadlineShowsRange checks that the README does not hide ratios that scatter around 1 behind their median.
-func TestHeadlineShowsRange(t *testing.T) {
+func TestComparative(t *testing.T) {
 	t.Parallel()
-	r := complete()
-	rows := r.rowsByName()
-	for i, name := range slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()) {
-		rows[name] = Row{P50: []float64{0.74, 0.94, 1.16}[i%3]}
-	}
-	if got, want := r.headline(rows), "| 0.74× to 1.16× | a host without Stellar |"; !strings.Contains(got, want) {
-		t.Errorf("no %q in:\n%s", want, got)
+	for _, tc := range []struct {
+		row  Row
+		want string
+	}{
+		{Row{P50: 110, Unit: "ms", Better: Less}, "slower than"},
+		{Row{P50: 90, Unit: "ms", Better: Less}, "faster than"},
+		{Row{P50: 110, Unit: "/s", Better: More}, "faster than"},
+		{Row{P50: 90, Unit: "Mbit/s", Better: More}, "slower than"},
+		{Row{P50: 100.5, Unit: "Mbit/s", Better: More}, "as fast as"},
+		{Row{P50: 110, Unit: "%", Better: Less}, "more than"},
+		{Row{P50: 90, Unit: "MB", Better: Less}, "less than"},
+	} {
+		if got := comparative(tc.row, Row{P50: 100}); got != tc.want {
+			t.Errorf("%+v beside 100 is %q, want %q", tc.row, got, tc.want)
+		}
 	}
 }
 

@@ -90,7 +90,7 @@ func (c dockerComparison) all() []string { return c.sources(dockerMeasures...) }
 // dockerRatioTable returns a Markdown table with a line for each comparison and kind of host.
 func dockerRatioTable(rows map[string]Row) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "| ratio of rates | hosts | %s |\n|---|---|---|---|---|---|\n", strings.Join(dockerMeasures, " | "))
+	fmt.Fprintf(&out, "| ratio of rates; above 1, Stellar is faster | hosts | %s |\n|---|---|---|---|---|---|\n", strings.Join(dockerMeasures, " | "))
 	for _, c := range dockerComparisons {
 		label := c.label + " "
 		for _, host := range c.hosts {
@@ -113,9 +113,9 @@ func dockerFigures(version, chart string) (figures []figure) {
 		between, within := inDocker(version, m.measure+twoNodes), inDocker(version, m.measure+oneNode)
 		figures = append(figures,
 			figure{label: m.label + ", between two machines", source: between + ordinarySide,
-				beside: []baseline{{"fast path", between + fastSide}, {"Swarm", between + ": " + swarmSide}}},
+				beside: []baseline{{"the fast path", between + fastSide}, {"Swarm", between + ": " + swarmSide}}},
 			figure{label: "the same within one machine", source: within + ordinarySide,
-				beside: []baseline{{"fast path", within + fastSide}, {"plain Docker", within + ": " + bridgeSide}}})
+				beside: []baseline{{"the fast path", within + fastSide}, {"plain Docker", within + ": " + bridgeSide}}})
 	}
 	// Setting a title makes this row appear in the bar chart too.
 	figures[0].chart = chart

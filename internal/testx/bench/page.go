@@ -2,17 +2,25 @@ package bench
 
 import "slices"
 
-// figure is a row of the table in docs/performance.md. A source is a name from Section.Names.
+// figure is a row of a table in the documentation. It shows either one measurement beside its baselines, or the range
+// of several ratios. A source is a name from Section.Names.
 type figure struct {
 	label  string
 	source string
 	beside []baseline
 	chart  string // title of the figure's panel in the chart; empty: not drawn
 	share  bool   // a percentage that is shown as "k of n"
+
+	ratios  []string // measurements of one thing on several hosts or by several measures
+	against string   // names the baseline of the ratios
+	ofTimes bool     // the ratios compare times, so a ratio above 1 is slower
 }
 
-// sources returns the names of the figure's row and of its baselines' rows.
+// sources returns the names of all rows that the figure shows.
 func (f figure) sources() []string {
+	if f.ratios != nil {
+		return f.ratios
+	}
 	names := []string{f.source}
 	for _, b := range f.beside {
 		names = append(names, b.source)
@@ -38,27 +46,50 @@ const (
 	dnsRate        = "Names: questions of a container for 10000 names"
 	dnsMemory      = "Names: VmRSS of the DNS server after that"
 	manyNodes      = "Followers: 1024 nodes: a follower started, 64 at a time → it has the state"
+
+	visitorDownload  = "Visitor: a download, by "
+	idleDockerMemory = "Idle: 50 Docker containers: VmRSS of agent and DNS server"
+	dockerDaemons    = ": dockerd and containerd, without the shims"
 )
 
-// peerRatio compares Stellar with what a user would run instead. It shows the range of its sources.
-type peerRatio struct {
-	label   string
-	sources []string
-	against string
+// The README's figures.
+var (
+	ctrRun     = wholeCommand("`ctr run` with the label", ctrOne)
+	lanTraffic = figure{label: "traffic between labelled containers of two machines", ratios: againstPlugins(twoNodes, andVXLAN), against: "CNI over VXLAN"}
+	hostCost   = figure{label: "a Docker host's other traffic",
+		ratios: slices.Concat(unrelatedToBridge.all(), publishedToPlain.all(), egressToPlain.all()), against: "without Stellar"}
+
+	readmeFigures = []figure{ctrRun, lanTraffic, hostCost}
+)
+
+// mainFigures is the table of docs/limits.md. A user can observe each of its figures, so it has no times of function calls.
+var mainFigures = []figure{
+	{label: "containers whose network is ready at their start, 50 at a time", source: readyInBursts, share: true,
+		beside: []baseline{{"without Stellar's pause", readyInBursts + ", without the hold"}}},
+	ctrRun,
+	wholeCommand("`nerdctl run` with the label", nerdctlOne),
+	lanTraffic,
+	{label: "the same in a connected Docker network", ratios: connectedToSwarm.all(), against: swarmSide},
+	hostCost,
+	{label: "a download through a forwarded port, at 100 Mbit/s", source: visitorDownload + "a forwarded port",
+		beside: []baseline{{"bare WireGuard", visitorDownload + "bare WireGuard"}, {"`ssh -R`", visitorDownload + "ssh -R"}}},
+	{label: "idle CPU with 50 containers, of one core", source: idleDocker,
+		beside: []baseline{{"dockerd and containerd", idleDocker + dockerDaemons}}},
+	{label: "memory with 50 containers", source: idleDockerMemory,
+		beside: []baseline{{"dockerd and containerd", idleDockerMemory + dockerDaemons}}},
 }
 
-// peerRatios are the rows of the second table in docs/performance.md. The default path comes before the fast path.
-var peerRatios = []peerRatio{
-	{"traffic between two machines, in a Docker network that you have connected", connectedToSwarm.all(), swarmSide},
-	{"traffic between two machines, in a Docker network that Stellar manages", managedToSwarm.all(), swarmSide},
-	{"the same with the optional [fast path](fast-path.md)", fastToSwarm.all(), swarmSide},
-	{"time of `docker compose up` with ten services in a connected network (less is better)", inBothDockers(connectedUpRatio), "a host without Stellar"},
-	{"time of `stellar compose up` with ten services", inBothDockers(dockerUpRatio), "plain Docker"},
-	{"traffic within one machine with containerd", againstPlugins(oneNode, ""), "CNI's bridge, which nerdctl uses"},
-}
-
-// page lists the tables of docs/performance.md.
-var page = []table{
+// detailTables lists the tables of docs/internals/benchmarks.md.
+var detailTables = []table{
+	{"Beside other programs", []figure{
+		wholeCommand("16 `ctr run` with the label at once", ctrBurst),
+		wholeCommand("16 `nerdctl run` with the label at once", nerdctlBurst),
+		{label: "traffic between two machines, in a managed Docker network", ratios: managedToSwarm.all(), against: swarmSide},
+		{label: "the same with the optional fast path", ratios: fastToSwarm.all(), against: swarmSide},
+		{label: "`docker compose up` of ten services in a connected network", ratios: inBothDockers(connectedUpRatio), ofTimes: true, against: "without Stellar"},
+		{label: "`stellar compose up` of ten services", ratios: inBothDockers(dockerUpRatio), ofTimes: true, against: "plain Docker"},
+		{label: "traffic within one machine with containerd", ratios: againstPlugins(oneNode, ""), against: "CNI's bridge, which nerdctl uses"},
+	}},
 	{"DNS", []figure{
 		{label: "DNS queries, 10,000 names", source: dnsRate, chart: "DNS queries, 10,000 names",
 			beside: []baseline{{"CoreDNS", dnsRate + ": CoreDNS 1.15.0"}}},
@@ -68,11 +99,6 @@ var page = []table{
 		{label: "1,024 nodes: from the leader's death until all have the next change", source: manyNodes + ": the leader is killed → the last follower has seen the next change"},
 		{label: "1,024 nodes: CPU of the idle leader, of one core", source: manyNodes + ": at rest: processor time of the leader, of one core"},
 	}},
-}
-
-// detailTables lists the tables of docs/internals/benchmarks.md. They have the rates behind the page's ratios. The pages for
-// users give only the README's figure for memory.
-var detailTables = []table{
 	{docker28, dockerFigures(docker28, "Small packets between two machines with Docker 28")},
 	{"A realistic node", []figure{
 		across("small packets", smallPackets, "Small packets between realistic nodes"), local(smallPackets),
@@ -89,5 +115,3 @@ var detailTables = []table{
 		{label: "the agent of the leader of 1,024 nodes", source: manyNodes + ": memory of the leader"},
 	}},
 }
-
-func allTables() []table { return slices.Concat(page, detailTables) }

@@ -93,7 +93,7 @@ type Diagnosis struct {
 	May  []Finding // the only other findings that are allowed
 }
 
-// Diagnoses returns what `stellar check` says on each node whose agent runs (troubleshooting.md).
+// Diagnoses returns what `stellar check` says on each node whose agent runs (causes.md).
 func (w *World) Diagnoses() (out []Diagnosis) {
 	for _, n := range w.Members(w.On) {
 		if w.suffers(n, StopAgent) || w.Old {
