@@ -20,7 +20,7 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestExitNeverLeaks proves promise C10 of docs/reliability.md.
+// TestExitNeverLeaks proves promise C10 of docs/internals/reliability.md.
 //
 // It gives an exit to a connected network, a managed network and a labelled container. Their containers
 // send packets by IPv4 and IPv6 throughout, while they are recreated and join a proxy's network, and while the tunnel,

@@ -59,7 +59,7 @@ func TestIndex(t *testing.T) {
 	t.Parallel()
 	listed := slices.Concat(
 		linkedPages("docs", readDocument(t, "docs/index.md").lines),
-		linkedPages("docs/adr", readDocument(t, "docs/adr/index.md").lines))
+		linkedPages("docs/internals", readDocument(t, "docs/internals/index.md").lines))
 	for path := range documents(t) {
 		isIndex := path == "docs/index.md" || path == "docs/internals/index.md"
 		if strings.HasPrefix(path, "docs/") && !isIndex && !slices.Contains(listed, path) {

@@ -123,19 +123,19 @@ func TestCachedResultsFollowTheCheckout(t *testing.T) {
 	}
 }
 
-// TestPromisesAreProven checks that each promise of docs/reliability.md has a row in proofsPage, and that CI runs a
+// TestPromisesAreProven checks that each promise of docs/internals/reliability.md has a row in proofsPage, and that CI runs a
 // test of that row. TestDocumentsNameWhatIs checks that the row's other tests exist.
 func TestPromisesAreProven(t *testing.T) {
 	t.Parallel()
 	var promised []string
-	for _, row := range rowsBelow(t, "docs/reliability.md", "| no. |") {
+	for _, row := range rowsBelow(t, "docs/internals/reliability.md", "| no. |") {
 		promised = append(promised, firstCell(row))
 	}
 	proven := provenInCI(t, "| promise |")
 	slices.Sort(promised)
 	slices.Sort(proven)
 	if !slices.Equal(promised, proven) {
-		t.Errorf("docs/reliability.md promises\n%v\nbut %s has rows for\n%v", promised, proofsPage, proven)
+		t.Errorf("docs/internals/reliability.md promises\n%v\nbut %s has rows for\n%v", promised, proofsPage, proven)
 	}
 }
 

@@ -43,7 +43,7 @@ type Config struct {
 	RetryMax     time.Duration // 0: 5 s
 	AuditEvery   time.Duration // journal and replica are compared so often without a cause; 0: 30 s
 	ProposalWait time.Duration // one attempt to replicate takes at most so long; 0: 5 s
-	// Binds that come while others are under way form a group (docs/adr/0012). At most
+	// Binds that come while others are under way form a group (docs/internals/decisions.md). At most
 	// MaxGroups are under way at once; 0: 4. Another one starts when Gather binds wait, or
 	// when the last one takes long; 0: 128. With 1 no bind waits for another, up to MaxGroups.
 	MaxGroups, Gather int

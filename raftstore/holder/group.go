@@ -14,7 +14,7 @@ import (
 )
 
 // Binds that come while others are under way form a group: one write of the journal, one
-// envelope, one entry of Raft's log (docs/adr/0012). A bind that comes while none is under
+// envelope, one entry of Raft's log (docs/internals/decisions.md). A bind that comes while none is under
 // way starts at once and alone, so it is as fast as without groups. The binds of a group
 // succeed or fail one by one; they share whether the envelope was committed, and its
 // request id.

@@ -28,7 +28,7 @@
 // and it stays stopped when we die. The cgroup freezer takes away pause and resume,
 // blocks exec into the container, and also outlives us. A seccomp listener or an
 // LSM (BPF) must be there before the container is made, by its creator or for the
-// whole machine. See docs/adr/0006-the-hold-by-ptrace.md.
+// whole machine. See docs/internals/decisions.md.
 package hold
 
 import (

@@ -343,7 +343,7 @@ func (w *World) MayChange(e Event, l Lookup) bool {
 }
 
 // disturbed returns the nodes whose traffic an event may interrupt. Restarts, damaged files,
-// upgrades and changed settings interrupt nothing (reliability.md).
+// upgrades and changed settings interrupt nothing (internals/reliability.md).
 func (w *World) disturbed(e Event) []int {
 	kind := e.Kind
 	if kind == Repair {

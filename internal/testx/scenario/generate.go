@@ -166,7 +166,7 @@ func (w *World) addIptables(r *rand.Rand) {
 }
 
 // mayLoseDisk reports whether a node's containers can start while its disk is not writable. A Docker container cannot
-// if it is new, or if it was stopped while the disk was still writable (reliability.md).
+// if it is new, or if it was stopped while the disk was still writable (internals/reliability.md).
 func (w *World) mayLoseDisk(node int) bool {
 	return !w.Old && w.Fault.Kind == "" && w.Nodes[node].Member && !w.Nodes[node].Docker
 }

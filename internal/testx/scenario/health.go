@@ -43,7 +43,7 @@ func (w *World) relayed(a, b int) bool { return !w.SameSite(a, b) && !w.Dialable
 
 // linked reports whether container traffic flows between two nodes (index.md). It flows even while agents are stopped
 // (docs/index.md, "When something is down"). A rebooted node, however, needs a leader to restore its routes
-// (reliability.md, "What is not promised").
+// (internals/reliability.md, "What is not promised").
 func (w *World) linked(a, b int) bool {
 	up := func(n int) bool { return w.On(n) && !w.Nodes[n].Unsynced }
 	tunnels := func(n int) bool { return up(n) && !w.suffers(n, LineDown, BlockUDP) }
