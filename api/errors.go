@@ -27,7 +27,7 @@ const (
 
 // ErrWrongCA is wrapped by the error of a join that has reached a server of another cluster. The error's code is
 // CodeUnreachable, but a retry cannot succeed.
-var ErrWrongCA = errors.New("the server's CA is not the one in the token")
+var ErrWrongCA = errors.New("the control node's CA is not the one in the token")
 
 // ErrRenaming is wrapped by the error of a founding or a join on a host that has been renamed since its agent started. The
 // agent restarts with the new name, and the call can then be repeated. The error's code is CodeNoLeader.

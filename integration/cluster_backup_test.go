@@ -109,7 +109,7 @@ func restoreLostServer(t testing.TB) restoredHome {
 	if out := fresh.cli("node", "ls", "-o", "name"); out != "a\nb\nc\n" {
 		t.Errorf("members:\n%s", out)
 	}
-	fresh.refuses(7, "already is server a", "cluster", "restore", file)
+	fresh.refuses(7, "already is control node a", "cluster", "restore", file)
 	return restoredHome{fresh, b, c, file, addresses, took}
 }
 

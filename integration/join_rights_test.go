@@ -117,7 +117,7 @@ func TestTokenTakesNoLivingMember(t *testing.T) {
 	if out, err := c.tryJoin(leader, place, "--replace", "c"); err == nil || !strings.Contains(err.Error(), "used") {
 		t.Errorf("a used token: %v %s", err, out)
 	}
-	if out, err := c.tryJoin(leader, others[0].token("--replace", leader.name), "--replace", leader.name); err == nil || !strings.Contains(err.Error(), "join through another server") {
+	if out, err := c.tryJoin(leader, others[0].token("--replace", leader.name), "--replace", leader.name); err == nil || !strings.Contains(err.Error(), "join through another control node") {
 		t.Errorf("at the node that is to be replaced: %v %s", err, out)
 	}
 	if out, err := c.tryJoin(others[0], others[0].token("--replace", leader.name), "--replace", leader.name); err != nil {

@@ -115,7 +115,7 @@ func testProjects(t *testing.T, a, b, c *node) {
 	c.refusesProject(api.CodeConflict, "created by an operator", projectOf("blog", false, api.ProjectNetwork{Name: "small"}))
 	c.refusesProject(api.CodeConflict, "is network shop-fixed", projectOf("blog", false, api.ProjectNetwork{Name: "blog", Subnet: netip.MustParsePrefix("172.20.1.0/24")}))
 	outside := projectOf("blog", false, api.ProjectNetwork{Name: "blog", Subnet: netip.MustParsePrefix("10.5.0.0/28")})
-	c.refusesProject(api.CodeDenied, "only a server", outside)
+	c.refusesProject(api.CodeDenied, "only a control node", outside)
 	a.upProject(outside)
 	c.upProject(projectOf("shop", true, back))
 	c.in(back.Name, "web")

@@ -80,7 +80,7 @@ func refuseInternalExit(network string, internal bool, node string) error {
 	if !internal || node == "" {
 		return nil
 	}
-	return refusal(ErrInvalid, "network %s cannot be internal while it leaves through node %s; to remove the exit, on a server: stellar network set %[1]s --exit none", network, node)
+	return refusal(ErrInvalid, "network %s cannot be internal while it leaves through node %s; to remove the exit, on a control node: stellar network set %[1]s --exit none", network, node)
 }
 
 // checkExitSetting validates a stored exit. If node is empty, it checks only the network's name.

@@ -76,10 +76,10 @@ type follower struct {
 }
 
 // errNoLeaderThere ends a stream of a server that hears of no leader.
-var errNoLeaderThere = errors.New("the server has no contact with a leader")
+var errNoLeaderThere = errors.New("the control node has no contact with a leader")
 
 // errSettle ends a stream because there is a better server.
-var errSettle = errors.New("switching back to the preferred server")
+var errSettle = errors.New("switching back to the preferred control node")
 
 func (s *Store) isFollowing() bool { return s.following != nil && s.following.running.Load() }
 
@@ -196,10 +196,10 @@ func (f *follower) run(ctx context.Context) {
 			}
 			if led { // it was a stream, not an attempt
 				served = true
-				log.Warn("lost the server that this node follows, looking for another", "server", c.id.Short(), "error", err)
+				log.Warn("lost the control node that this node follows, looking for another", "server", c.id.Short(), "error", err)
 				break
 			}
-			log.Debug("cannot follow a server", "server", c.id.Short(), "error", err)
+			log.Debug("cannot follow a control node", "server", c.id.Short(), "error", err)
 		}
 		if served {
 			failedRounds = 0

@@ -63,7 +63,7 @@ func (in *inbound) frame(ctx context.Context) error {
 		f.standing, f.server, f.serverAddr, f.heard = st, in.from.id, in.from.address, time.Now()
 		f.mu.Unlock()
 		if first {
-			f.s.cfg.Logger.Info("following a server", "server", in.from.id.Short(), "index", f.s.fsm.index())
+			f.s.cfg.Logger.Info("following a control node", "server", in.from.id.Short(), "index", f.s.fsm.index())
 		}
 		switch {
 		case st.leader != "":
@@ -150,7 +150,7 @@ func (in *inbound) snapshot(ctx context.Context, size uint64) error {
 		f.s.fsm.stop(err) // as at an entry that this program does not know
 	}
 	if err != nil {
-		return fmt.Errorf("snapshot of the server: %w", err)
+		return fmt.Errorf("snapshot of the control node: %w", err)
 	}
 	now, _ := st.Cluster()
 	f.s.View(func(old *ipam.State) {
@@ -162,7 +162,7 @@ func (in *inbound) snapshot(ctx context.Context, size uint64) error {
 		case !follows(now, c.Generation, c.Life):
 			err = fmt.Errorf("%w: generation %d, but this node is at %d", ErrOtherCluster, now.Generation, c.Generation)
 		case now.Generation == c.Generation && st.Index() < old.Index():
-			err = fmt.Errorf("%w: the server is at index %d, this node at %d", ErrPassed, st.Index(), old.Index())
+			err = fmt.Errorf("%w: the control node is at index %d, this node at %d", ErrPassed, st.Index(), old.Index())
 		case now.Generation > c.Generation && f.s.cfg.OnNewGeneration != nil:
 			f.s.cfg.OnNewGeneration(old)
 		}
@@ -181,7 +181,7 @@ func (in *inbound) snapshot(ctx context.Context, size uint64) error {
 	f.snapshots++
 	f.serverAt = max(f.serverAt, st.Index())
 	f.mu.Unlock()
-	f.s.cfg.Logger.Info("the server's state was taken over", "server", in.from.id.Short(), "index", info.Index)
+	f.s.cfg.Logger.Info("the control node's state was taken over", "server", in.from.id.Short(), "index", info.Index)
 	return nil
 }
 

@@ -197,7 +197,7 @@ func (s *stream) welcome() (err error) {
 	case s.hello.cluster != "" && now.ID != s.hello.cluster:
 		return s.refuse(fmt.Errorf("%w: %s", ErrOtherCluster, now.ID))
 	case s.hello.cluster != "" && !follows(now, s.hello.generation, s.hello.life):
-		return s.refuse(fmt.Errorf("%w: this server is at generation %d, the follower at %d", ErrOtherCluster, now.Generation, s.hello.generation))
+		return s.refuse(fmt.Errorf("%w: this control node is at generation %d, the follower at %d", ErrOtherCluster, now.Generation, s.hello.generation))
 	case s.hello.cluster != "" && now.Generation == s.hello.generation:
 		s.place = place{s.hello.index, at.life}
 	default:

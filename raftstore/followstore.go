@@ -82,7 +82,7 @@ func openFollower(cfg Config, id identity) (*Store, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		path := filepath.Join(cfg.Dir, stateFile)
 		aside := path + ".damaged-" + time.Now().UTC().Format("20060102T150405")
-		cfg.Logger.Warn("the snapshot of a follower is damaged and was set aside; a server sends another", "aside", aside, "error", err)
+		cfg.Logger.Warn("the snapshot of a follower is damaged and was set aside; a control node sends another", "aside", aside, "error", err)
 		if err := os.Rename(path, aside); err != nil {
 			return nil, fmt.Errorf("open store: %w", errors.Join(err, unlock()))
 		}

@@ -107,7 +107,7 @@ func (b *Backend) JoinCluster(_ context.Context, s api.JoinSpec) (api.Joined, er
 	}
 	if s.Token == "" {
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "no token: pass --token-file FILE, or --token-file - for standard input").
-			WithHint("create a token on a server: `stellar cluster token create`")
+			WithHint("create a token on a control node: `stellar cluster token create`")
 	}
 	ids := map[string]string{
 		GoodToken: "0000000000000001", ExpiredToken: "0000000000000002", RevokedToken: "0000000000000003", UsedToken: "0000000000000004",

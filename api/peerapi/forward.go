@@ -26,7 +26,7 @@ func CheckForward(c Caller, f raftstore.Forwarded) error {
 	}
 	if f.PassedOn {
 		if c.Role != api.RoleServer || !c.Raft {
-			return denied(c, "node %s forwarded a request, but only servers may forward", c.Name)
+			return denied(c, "node %s forwarded a request, but only control nodes may forward", c.Name)
 		}
 		c = Caller{Node: f.Node, Name: c.Name + " for " + f.Node.Short(), Role: api.RoleServer}
 	}

@@ -81,7 +81,7 @@ func (h backupsHandler) Restore(ctx context.Context, in *connect.ClientStream[st
 		return nil, rpc.Error(err)
 	}
 	if out.Leader == "" {
-		h.audit(ctx, "server restored on request", "cluster", out.Cluster, "node", out.Node, "generation", out.Generation)
+		h.audit(ctx, "control node restored on request", "cluster", out.Cluster, "node", out.Node, "generation", out.Generation)
 	}
 	return wire.FromRestoredServer(out), nil
 }

@@ -36,7 +36,9 @@ func (a *app) agentResetCommand() *cobra.Command {
 			"It works with or without a running agent. A running agent refuses while the node is a member\n" +
 			"of a working cluster of several nodes: use `stellar cluster leave` first. The exception is a\n" +
 			"node that reports another cluster at the addresses in cluster.join. It joins that cluster\n" +
-			"after the reset.",
+			"after the reset.\n\n" +
+			"The reset also deletes this machine's external services. If the cluster still lists the node,\n" +
+			"join again with --replace NAME.",
 		Example: "  stellar agent reset",
 	}
 	flags.add(cmd, "data-dir", "run-dir")

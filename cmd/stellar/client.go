@@ -45,7 +45,10 @@ func (a *app) clientAddCommand() *cobra.Command {
 			"`sudo wg-quick up stellar`. Some distributions let wg-quick read no other directory.\n" +
 			"wg-quick needs resolvconf for the DNS line. Without resolvconf, delete that line:\n" +
 			"addresses still work, and `dig @ADDRESS NAME.default.stellar.internal` resolves names, with the\n" +
-			"address from the deleted line.",
+			"address from the deleted line.\n\n" +
+			"A client sends all DNS queries to its node. To give one client a DNS server at home instead,\n" +
+			"add that server to a network, grant its ports 53 and 53/udp, and write its address into the\n" +
+			"DNS line. That client then loses the cluster's names.",
 		Example: "  stellar client add laptop >wg.conf  # on the laptop: /etc/wireguard/stellar.conf\n" +
 			"  stellar client add phone --qr",
 	}

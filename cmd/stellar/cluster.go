@@ -26,11 +26,13 @@ func (a *app) clusterInitCommand() *cobra.Command {
 	var subnetPrefix int
 	var allowFrom ipam.AllowFrom
 	cmd := &cobra.Command{
-		Use: "init", Short: "Create a cluster with this node as its first server", Args: cobra.NoArgs,
+		Use: "init", Short: "Create a cluster with this machine as its first control node", Args: cobra.NoArgs,
 		Long: "Run it once, on a machine that all others can reach: with a rented server and machines at\n" +
 			"home, that is the server. The host's name becomes the node's name for good, unless the\n" +
 			"configuration sets node-name. --network and --subnet-prefix cannot be changed later either.\n" +
-			"To change --allow-from later, run `stellar network set default --allow-from SOURCES`.",
+			"To change --allow-from later, run `stellar network set default --allow-from SOURCES`.\n\n" +
+			"A repeated command with the same values changes nothing; --network auto accepts any range. It\n" +
+			"exits with 7 on a worker, or if the cluster has other values.",
 		Example: "  stellar cluster init\n" +
 			"  stellar cluster init --network 10.80.0.0/12 --subnet-prefix 24",
 	}

@@ -21,10 +21,11 @@ import (
 func (a *app) clusterBackupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "backup FILE", Short: "Save the cluster's state and keys to a file", Args: cobra.ExactArgs(1),
-		Long: "Run it as root on a voter, or on the second of two servers. The file contains the cluster's\n" +
-			"state, the CA key and this server's WireGuard key: store it like a password. It has mode\n" +
-			"0600, under sudo it belongs to you, and it replaces an existing file only once it is complete.\n" +
-			"If FILE is -, it goes to standard output. `stellar cluster restore FILE` rebuilds this server.",
+		Long: "Run it as root on a voter, or on the second of two control nodes. The file contains the\n" +
+			"cluster's state, the CA key and this control node's WireGuard key: store it like a password.\n" +
+			"It has mode 0600, under sudo it belongs to you, and it replaces an existing file only once it\n" +
+			"is complete. If FILE is -, it goes to standard output. `stellar cluster restore FILE` rebuilds\n" +
+			"this control node.",
 		Example: "  stellar cluster backup /var/backups/stellar.backup",
 	}
 	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {

@@ -38,28 +38,37 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 	c := &clusterJoin{sshJoin: sshJoin{app: a}}
 	cmd := &cobra.Command{
 		Use: "join [HOST:PORT]", Short: "Join this node to a cluster", Args: c.checkArgs,
-		Long: "HOST:PORT is the address of any server; the port defaults to 9640. Create the token on a\n" +
-			"server with `stellar cluster token create`. The token is read from a file or standard\n" +
+		Long: "HOST:PORT is the address of any control node; the port defaults to 9640. Create the token on a\n" +
+			"control node with `stellar cluster token create`. The token is read from a file or standard\n" +
 			"input, because other users can see command lines.\n\n" +
-			"Without an address, the node makes one attempt with cluster.join and cluster.secret-file.\n\n" +
-			"With --ssh, the command creates the token on that server itself, and HOST:PORT is optional.\n" +
-			"It then waits until this node is ready, and tests the path to the server.\n" + aboutDestination + "\n\n" +
-			"With --replace, this node takes over the place and the subnet of a dead member. Replacing\n" +
-			"a live member needs a token from `stellar cluster token create --replace NAME`.\n\n" +
+			"Without an address, the node makes one attempt with cluster.join and cluster.secret-file. A\n" +
+			"machine that has left, was removed or was reset stays out until you type that.\n\n" +
+			"With --ssh, the command creates the token on that control node itself, and HOST:PORT is\n" +
+			"optional. It then waits until this node is ready, and tests the path to the control node.\n" +
+			aboutDestination + "\n" +
+			"For root's keys instead, type `sudo env -u SUDO_UID stellar …`.\n\n" +
+			"With --replace, this node takes over the place and the subnet of a dead member. Replacing a\n" +
+			"live member needs a token from `stellar cluster token create --replace NAME`. A replacement\n" +
+			"does not get the old machine's config.toml, firewall rules, CNI configuration or\n" +
+			"`endpoint attach` settings. The only voter cannot be replaced: restore its backup.\n\n" +
 			"A member whose certificate expired while it was off rejoins with a new token, without\n" +
 			"--replace. It keeps its subnet and its running containers.\n\n" +
-			"On an existing member, the command needs no token. It records HOST:PORT as another address\n" +
-			"of the member that answers there; use it when a server has moved. DNS names are stored\n" +
-			"unresolved. After `stellar raft remove`, it also brings the node back into Raft.",
+			"On an existing member, the command needs no token. It records HOST:PORT as another address of\n" +
+			"the member that answers there; use it when a control node has moved. DNS names are stored\n" +
+			"unresolved. After `stellar raft remove`, it also brings the node back into Raft. If all\n" +
+			"machines have new addresses, type the command on each machine for every other control node.\n\n" +
+			"A machine that the control node cannot dial joins as a worker. If it is to be a control node,\n" +
+			"open its port 9640 for TCP and UDP, leave the cluster, and join again. A machine whose clock\n" +
+			"is ten minutes off cannot join.",
 		Example: "  stellar cluster join --ssh admin@vps.example.com\n" +
 			"  stellar cluster join 192.0.2.1 --token-file token\n" +
 			"  stellar cluster join 192.0.2.1 --token-file token --wait --timeout 10m\n" +
 			"  stellar cluster join 192.0.2.1 --token-file token --replace home\n" +
-			"  stellar cluster join vps.example.com  # on a member: the server has moved",
+			"  stellar cluster join vps.example.com  # on a member: the control node has moved",
 	}
 	cmd.Flags().StringVar(&c.tokenFile, "token-file", "", "file with the join token (at most 4 KiB); - reads standard input")
-	cmd.Flags().StringVar(&c.destination, "ssh", "", "create the token on the server at this ssh DESTINATION")
-	cmd.Flags().BoolVar(&c.wait, "wait", false, "wait within --timeout for a server that is not up yet, or has no leader")
+	cmd.Flags().StringVar(&c.destination, "ssh", "", "create the token on the control node at this ssh DESTINATION")
+	cmd.Flags().BoolVar(&c.wait, "wait", false, "wait within --timeout for a control node that is not up yet, or has no leader")
 	c.addFlags(cmd, "with --ssh: ")
 	return a.callAt(stageSocket, cmd, noTimeout, c.run) // with --ssh, passwords take their time
 }
@@ -129,9 +138,9 @@ func withJoinHint(err error, address string) error {
 		return err
 	case ok && e.Code == api.CodeTimeout:
 		return api.Errorf(e.Code, "the join at %s did not finish in time", address).
-			WithHint("check the address and the server's firewall, and repeat the command; `stellar node ls` on the server shows its address")
+			WithHint("check the address and the control node's firewall, and repeat the command; `stellar node ls` on the control node shows its address")
 	case ok && e.Code == api.CodeUnreachable && e.Hint == "":
-		return e.WithHint("on the server, `stellar node ls` shows its address, and `stellar cluster token create` makes a token of its cluster")
+		return e.WithHint("on the control node, `stellar node ls` shows its address, and `stellar cluster token create` makes a token of its cluster")
 	}
 	return err
 }
@@ -206,7 +215,7 @@ func (c *clusterJoin) readToken(stderr io.Writer) (api.Secret, error) {
 	words := strings.Fields(string(data))
 	switch {
 	case len(words) == 0:
-		return "", api.Errorf(api.CodeInvalid, "the token file is empty").WithHint("create a token on a server: `stellar cluster token create`")
+		return "", api.Errorf(api.CodeInvalid, "the token file is empty").WithHint("create a token on a control node: `stellar cluster token create`")
 	case len(words) > 1:
 		return "", api.Errorf(api.CodeInvalid, "the token file must contain exactly one token").
 			WithHint("a token is one word that begins with " + tokenPrefix)
@@ -220,7 +229,7 @@ func (a *app) clusterLeaveCommand() *cobra.Command {
 		Use: "leave", Short: "Remove this node from its cluster", Args: cobra.NoArgs,
 		Long: "Fails while containers on this node have addresses, and says how to release them, such as\n" +
 			"with `stellar docker disconnect`. With --force, running containers keep their networks and\n" +
-			"the subnet is quarantined. The only voter first hands over to another server, and cannot\n" +
+			"the subnet is quarantined. The only voter first hands over to another control node, and cannot\n" +
 			"leave if there is none. If the only member leaves, the cluster ends.\n\n" +
 			"It first lists what the cluster loses with the node, such as its forwarded ports.\n\n" +
 			"A later `stellar cluster join` or `stellar cluster init` first deletes everything that\n" +

@@ -45,7 +45,7 @@ func (c *clusterJoin) overSSH(ctx context.Context, cl *client.Client, address st
 	}
 	joined, err := c.joinAt(ctx, cl, server, addresses, isMember(own))
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeUnreachable && e.Hint == "" {
-		return e.WithHint("open the server's TCP port in its firewall, or add an address that this machine can reach: stellar cluster join --ssh " + c.destination + " HOST:PORT")
+		return e.WithHint("open the control node's TCP port in its firewall, or add an address that this machine can reach: stellar cluster join --ssh " + c.destination + " HOST:PORT")
 	}
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 const minJoinPause, maxJoinPause = 250 * time.Millisecond, 3 * time.Second
 
 // errServerNotUp is returned when `cluster join --wait` times out.
-var errServerNotUp = errors.New("timed out waiting for the server")
+var errServerNotUp = errors.New("timed out waiting for the control node")
 
 // joinWhenUp repeats the join until a server accepts or refuses it, or until ctx ends. A repeated join is safe, because
 // the cluster gives the same answer to the same token and key.
@@ -35,7 +35,7 @@ func (c *clusterJoin) joinWhenUp(ctx context.Context, cl *client.Client, spec ap
 			break
 		}
 		last = failure
-		note := "waiting for the server (" + err.Error() + ")"
+		note := "waiting for the control node (" + err.Error() + ")"
 		if attempt == 0 {
 			line.Announce(note)
 		} else {
@@ -47,7 +47,7 @@ func (c *clusterJoin) joinWhenUp(ctx context.Context, cl *client.Client, spec ap
 		return api.Joined{}, ctx.Err()
 	}
 	return api.Joined{}, api.Errorf(api.CodeTimeout, "%w: %w", errServerNotUp, last).
-		WithHint(cmp.Or(last.Hint, "on the server, `stellar status` shows whether it is up, and `stellar node ls` shows its address"))
+		WithHint(cmp.Or(last.Hint, "on the control node, `stellar status` shows whether it is up, and `stellar node ls` shows its address"))
 }
 
 func isTemporaryJoinFailure(failure *api.Error) bool {

@@ -38,13 +38,17 @@ type clusterRestore struct {
 func (a *app) clusterRestoreCommand() *cobra.Command {
 	c := &clusterRestore{app: a}
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Rebuild a server from a backup", Args: cobra.ExactArgs(1),
+		Use: "restore FILE", Short: "Rebuild a control node from a backup", Args: cobra.ExactArgs(1),
 		Long: "FILE comes from `stellar cluster backup`; - reads standard input. Run the command as root\n" +
-			"on a machine without a cluster, or on the original server if its store is damaged. Host\n" +
+			"on a machine without a cluster, or on the original control node if its store is damaged. Host\n" +
 			"name and address may differ from the original's. If the cluster still has a leader, the\n" +
 			"command asks for confirmation.\n\n" +
-			"The server becomes the only voter of a new generation. The other nodes then reclaim their\n" +
+			"The control node becomes the only voter of a new generation. The other nodes then reclaim their\n" +
 			"subnets, and the agent ends the reclaim phase once all of them have done so.\n\n" +
+			"`stellar status` names the machines that have not answered. No machine can join and no network\n" +
+			"can be created until they answer or are removed, or until `stellar cluster end-reclaim`.\n\n" +
+			"With cluster.join, restore on the reinstalled machine that made the backup. If the other\n" +
+			"machines have formed a second cluster meanwhile, type `stellar agent reset` on each.\n\n" +
 			"A running agent restores with its own configuration. If no agent runs, the command writes\n" +
 			"to the data directory given by the configuration and flags; start the agent afterwards.\n\n" +
 			"FILE has at most 4 GiB.",
@@ -73,7 +77,7 @@ func (c *clusterRestore) run(ctx context.Context, args []string, stdout, stderr 
 	}
 	got, running, err := c.restore(ctx, cl, cfg, c.app.yes)
 	if err == nil && got.Leader != "" {
-		if err := c.app.confirm(fmt.Sprintf("restore while server %s still runs the cluster (that server will be fenced, and changes since %s may be lost)",
+		if err := c.app.confirm(fmt.Sprintf("restore while control node %s still runs the cluster (that control node will be fenced, and changes since %s may be lost)",
 			got.Leader, c.backup.Created.Format(time.RFC3339))); err != nil {
 			return err
 		}
@@ -160,7 +164,7 @@ func (c *clusterRestore) restore(ctx context.Context, cl *client.Client, cfg con
 		return err
 	})
 	if errors.Is(err, context.Canceled) {
-		err = api.Errorf(api.CodeUnknownOutcome, "interrupted: the server is either fully restored or unchanged").WithHint("`stellar status` shows whether it was restored")
+		err = api.Errorf(api.CodeUnknownOutcome, "interrupted: the control node is either fully restored or unchanged").WithHint("`stellar status` shows whether it was restored")
 	}
 	return got, true, err
 }
@@ -171,7 +175,7 @@ func (c *clusterRestore) awaitMembers(ctx context.Context, cl *client.Client, go
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout+c.wait)
 	defer cancel()
 	var deadline time.Time
-	err = c.app.poll(ctx, "the server is restored, but its agent is not up", func(ctx context.Context) error {
+	err = c.app.poll(ctx, "the control node is restored, but its agent is not up", func(ctx context.Context) error {
 		stats, err := cl.RaftStats(ctx)
 		if api.CodeOf(err) == api.CodeConflict { // The old agent, whose store is damaged, has not exited yet.
 			return notYet{err.Error()}
@@ -198,7 +202,7 @@ func (c *clusterRestore) awaitMembers(ctx context.Context, cl *client.Client, go
 		return nil
 	})
 	if errors.Is(err, context.Canceled) {
-		err = api.Errorf(api.CodeInternal, "interrupted: the server is restored, and its agent keeps waiting for the other nodes").WithHint("`stellar status` shows the progress")
+		err = api.Errorf(api.CodeInternal, "interrupted: the control node is restored, and its agent keeps waiting for the other nodes").WithHint("`stellar status` shows the progress")
 	}
 	return pending, err
 }

@@ -39,7 +39,12 @@ func (a *app) clusterSetCommand() *cobra.Command {
 			"ipv6=on first lists the published ports that will open to IPv6 clients, and asks.\n\n" +
 			"encrypt=always first tests the tunnels, and warns about node pairs that it would cut off.\n\n" +
 			"relay is the node that forwards packets between two nodes behind NATs. The cluster\n" +
-			"chooses it.",
+			"chooses it.\n\n" +
+			"A container's IPv6 address is the cluster's /96 followed by its IPv4 address. A host or a\n" +
+			"container that has IPv6 disabled keeps it so. The line between two nodes must carry packets of\n" +
+			"1340 bytes, or their fragments.\n\n" +
+			"Connections between containers survive a change of encrypt. Those from a host to another\n" +
+			"node's containers time out, so reload a proxy that runs directly on a host.",
 		Example: "  stellar cluster set\n" +
 			"  stellar cluster set encrypt=always\n" +
 			"  stellar cluster set ipv6=on",

@@ -25,13 +25,16 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create", Short: "Create a join token for one node", Args: cobra.NoArgs,
 		Long: "Prints only the token, which cannot be shown again. Until the token expires, its holder can\n" +
-			"join one machine to the cluster, or replace a lost member with `stellar cluster join --replace NAME`.\n\n" +
+			"join one machine to the cluster, or replace a lost member with\n" +
+			"`stellar cluster join --replace NAME`.\n\n" +
 			"With --replace NAME, the token replaces that member even if it is alive. The member itself\n" +
-			"needs such a token if its certificate has expired and it cannot present its key.",
+			"needs such a token if its certificate has expired and it cannot present its key.\n\n" +
+			"A token lasts at most 30 days. If a stranger has used a token for a control node, they may\n" +
+			"have the CA's key, so create a new cluster.",
 		Example: "  stellar cluster token create >token\n" +
 			"  stellar cluster token create --role node --ttl 10m",
 	}
-	cmd.Flags().StringVar(&role, "role", api.RoleServer, "role of the new member: server (may become a voter) or node (never promoted automatically)")
+	cmd.Flags().StringVar(&role, "role", api.RoleServer, "role of the new member: server for a control node, or node for a worker")
 	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the token is valid")
 	cmd.Flags().StringVar(&replace, "replace", "", "name of the member, dead or alive, that the token may replace")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {

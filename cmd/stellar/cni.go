@@ -134,7 +134,8 @@ func (a *app) cniInstallCommand() *cobra.Command {
 			"files are updated. If a foreign file is in the way, nothing is changed. A non-default\n" +
 			"--address is stored in the network configuration.\n\n" +
 			"If the command has to create /opt/cni/bin, it also links the distribution's plugins there,\n" +
-			"because nerdctl searches only the first directory that exists.",
+			"because nerdctl searches only the first directory that exists.\n\n" +
+			"After you have replaced Stellar's programs by hand, run this command with --upgrade.",
 		Example: "  stellar cni install\n" +
 			"  stellar cni install --network staging  # then: nerdctl run --net staging …",
 	}

@@ -31,7 +31,33 @@ func (a *app) composeCommand() *cobra.Command {
 			"recreates the containers. Later, `up` restarts a container if its service or network has changed.\n\n" +
 			"Each machine remembers the services that you have named there. Once a project is on several\n" +
 			"machines, a command without names acts on this machine's services. Stellar adds these flags:\n\n" +
-			compose.OwnFlagsHelp + "\n" + nerdctl.FlagsHelp + "\n" + docker.OverrideHelp,
+			compose.OwnFlagsHelp + "\n" +
+			nerdctl.FlagsHelp + "\n" +
+			docker.OverrideHelp + "\n\n" +
+			"The override file gives each service of another machine the profile elsewhere-SERVICE, so it\n" +
+			"is right only for this machine. `up` repairs it. Stellar never overwrites a file that you\n" +
+			"wrote: beside your own override file, use `override -o compose.stellar.yaml`, and list all\n" +
+			"three files in COMPOSE_FILE in .env.\n\n" +
+			"Profiles can place the services instead of names, which suits a project in git. Give each\n" +
+			"service a profile, and enable one on each machine with COMPOSE_PROFILES in .env. A service\n" +
+			"without a profile runs on every machine, and a dependency in another profile needs\n" +
+			"`required: false`. Type `stellar docker connect PROJECT_default` on the first machine, and the\n" +
+			"same with --join on the others. Plain `docker compose up -d` then starts each machine's\n" +
+			"services. To move a service, change its profile, and type `stellar compose down SERVICE` on\n" +
+			"its old machine. Remembered names take precedence over profiles.\n\n" +
+			"`up` and `run` wait for dependencies on other machines, and exit with 1 if one has failed;\n" +
+			"--no-deps skips that. A service's last run satisfies service_completed_successfully, even if\n" +
+			"it used the old image. `down` keeps a network whose exit, grants or other settings you have\n" +
+			"changed. `down SERVICE` also removes the services that share its network by network_mode.\n\n" +
+			"A project that changes its engine starts with empty volumes. To go back to plain nerdctl, copy\n" +
+			"the data out of anonymous volumes, and type `stellar compose down`. Then install the CNI\n" +
+			"plugins and iptables, create the external networks with nerdctl, enable profiles with\n" +
+			"--profile, write `network_mode: container:NAME` for `service:NAME`, and move ports from the\n" +
+			"label stellar.io/publish to `ports`.\n\n" +
+			"Commands that Docker Compose 5.8 or nerdctl 2.4 lack are refused. A compose file or an env\n" +
+			"file has at most 16 MiB; with nerdctl, the env files have at most 1 MiB together. Top-level\n" +
+			"jobs need Docker Compose 5.6. With nerdctl, a network with a subnet under ipam belongs to one\n" +
+			"machine, and with containerd 1.6 the only restart policy is always.",
 		Example: "  stellar compose up -d\n" +
 			"  stellar compose up -d db          # on one machine\n" +
 			"  stellar compose up -d --join web  # on another\n" +

@@ -42,7 +42,7 @@ func (a *app) connectivityTestCommand() *cobra.Command {
 			"The test uses running containers. A node with fewer than two creates temporary endpoints in\n" +
 			"its subnet, each in its own network namespace. It removes them at the end, after Ctrl-C,\n" +
 			"or when the node that started the test disappears.\n\n" +
-			"Type it on a server; on other nodes, use `stellar check`. Exit code 5 if a probe failed or a\n" +
+			"Type it on a control node; on other nodes, use `stellar check`. Exit code 5 if a probe failed or a\n" +
 			"node did not take part. The default timeout is 5m.",
 		Example: "  stellar connectivity test\n" +
 			"  stellar connectivity test --sample 10",

@@ -27,7 +27,10 @@ func (a *app) dnsSetCommand() *cobra.Command {
 			"NAME may lie under your own domain, and may be a wildcard. Laptops, phones and the\n" +
 			"containers that reach the target then get the record in place of the public address. Other\n" +
 			"types of records, such as MX and TXT, stay public. If the last label of NAME is a network,\n" +
-			"NAME is a name in that network.",
+			"NAME is a name in that network.\n\n" +
+			"A wildcard does not cover the domain itself. It does cover names that your home router serves,\n" +
+			"so choose a domain that only the proxy uses. HTTPS and SVCB records of such a name are hidden,\n" +
+			"because they could lead a browser to the public address.",
 		Example: "  stellar dns set printer 192.168.1.7\n" +
 			"  stellar dns set db.default orders-db.default.stellar.internal\n" +
 			"  stellar dns set orders db.default --pin home/shop\n" +

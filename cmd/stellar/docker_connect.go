@@ -49,7 +49,10 @@ func (a *app) dockerDisconnectCommand() *cobra.Command {
 		Use: "disconnect NETWORK...", Short: "Disconnect Docker networks from the cluster", Args: cobra.MinimumNArgs(1),
 		ValidArgsFunction: a.completeDockerNetworks(api.DockerConnected),
 		Long: "Removes Stellar's interfaces from the network's containers, which keep running. The command\n" +
-			"needs no leader. A Stellar network that `connect` has created is removed with its last machine.",
+			"needs no leader. A Stellar network that `connect` has created is removed with its last machine.\n\n" +
+			"If a proxy reads the network's discovery socket, give it Docker's socket first. A program that\n" +
+			"listens only on its Stellar address needs a restart afterwards. To make the network a managed\n" +
+			"one, type `docker compose down`, disconnect it, and type `stellar compose up -d`.",
 		Example: "  stellar docker disconnect proxy",
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show which containers would be disconnected, and change nothing")

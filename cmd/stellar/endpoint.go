@@ -105,6 +105,9 @@ type endpointLs struct {
 func (a *app) endpointLsCommand(name, command string) *cobra.Command {
 	c := &endpointLs{app: a, command: command}
 	cmd := &cobra.Command{Use: name, Aliases: aliases(name), Short: "List endpoints", Args: cobra.NoArgs}
+	cmd.Long = "A stopped Docker container is not listed, nor is a container in an ignored namespace.\n" +
+		"With -o wide, READY is late if a program may have started before its network was up. On a\n" +
+		"slow machine, raise the key hold.deadline; to rule that out, use stellar-runc."
 	cmd.Example = "  stellar endpoint ls\n  stellar endpoint ls --all-nodes -o wide"
 	cmd.Flags().StringVarP(&c.namespace, "namespace", "n", "", "list only this containerd namespace")
 	cmd.Flags().BoolVarP(&c.allNodes, "all-nodes", "A", false, "list the containers of all nodes")

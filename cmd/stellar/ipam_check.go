@@ -53,7 +53,9 @@ func (a *app) ipamCheckCommand() *cobra.Command {
 			"  disputed      the journal and the replicated state name different owners\n" +
 			"  unreplicated  the lease is missing from the replicated state\n" +
 			"  unproven      containerd cannot tell at present whether the container exists\n" +
-			"  inconsistent  the replicated state violates an invariant",
+			"  inconsistent  the replicated state violates an invariant\n\n" +
+			"`stellar ipam release` frees leaked addresses. For doubled or orphaned, stop the container\n" +
+			"that the command names.",
 		Example: "  stellar ipam check\n" +
 			"  stellar ipam check --report leaks.json",
 	}

@@ -33,7 +33,9 @@ func (a *app) networkCreateCommand() *cobra.Command {
 		Use: "create NAME", Short: "Create a network", Args: cobra.ExactArgs(1),
 		Long: "When the command returns, every node has a subnet of the network; nodes that join later\n" +
 			"get one too. Without --subnet, the network takes a free part of the cluster's range, with\n" +
-			"room for 64 nodes if possible. A network inside that range grows when it is full.",
+			"room for 64 nodes if possible. A network inside that range grows when it is full.\n\n" +
+			"With --docker, a compose stack on any machine, also one of Portainer, joins the network by\n" +
+			"`networks: {default: {name: NAME, external: true}}`.",
 		Example: "  stellar network create staging\n" +
 			"  stellar network create backend --internal\n" +
 			"  stellar network create proxy --docker --discovery\n" +
@@ -228,7 +230,10 @@ func (a *app) networkSetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Change a network's access rules, size, exit or discovery", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNetworks,
 		Long: "Running containers stay in the network, even if their namespace is no longer allowed.\n" +
-			"--internal also sets --allow-from none, unless you give other sources.",
+			"--internal also sets --allow-from none, unless you give other sources.\n\n" +
+			"The socket of --discovery is /run/stellar/discovery/NETWORK/docker.sock. Mount its directory,\n" +
+			"because the agent may replace the socket. It lists no environment variables. A proxy with a\n" +
+			"public port serves each labelled container that joins the network later.",
 		Example: "  stellar network set staging --allow-namespace default,team-a --internal=false\n" +
 			"  stellar network set default --allow-from private,203.0.113.0/24\n" +
 			"  stellar network set proxy --discovery\n" +

@@ -67,17 +67,19 @@ func (a *app) nodeLsCommand() *cobra.Command {
 		Long: "STATUS is one of:\n\n" +
 			"  ready, joining, draining\n" +
 			"  lost      does not answer\n" +
-			"  unknown   neither a server nor a probe can tell\n" +
+			"  unknown   neither a control node nor a probe can tell\n" +
 			"  fenced    was removed, or belongs to an older generation\n" +
 			"  removed   listed while its subnet is quarantined\n\n" +
 			"ROLE is one of:\n\n" +
-			"  leader    the Raft leader\n" +
-			"  server    votes, or can take over from the only voter; stellar raft peers lists the voters\n" +
-			"  node      is never promoted to voter automatically\n" +
-			"  follower  receives the state from a server and is not a Raft member\n" +
+			"  leader    the control node that leads Raft\n" +
+			"  server    a control node; stellar raft peers lists those that vote\n" +
+			"  node      a worker, which never gets a vote automatically\n" +
+			"  follower  a worker outside Raft, which receives the state from a control node\n" +
 			"  router    forwards packets between nodes and runs no containers\n\n" +
 			"-o wide adds the PATH from this node to each peer and the results of its probes: whether the\n" +
-			"MACHINE is alive, dead or unknown, the round-trip time, and the time since the last answer.",
+			"MACHINE is alive, dead or unknown, the round-trip time, and the time since the last answer.\n\n" +
+			"STATUS describes the agent, and MACHINE the containers' path. If a node is lost and alive, its\n" +
+			"agent is stopped. If it is ready and dead, the path is broken, as by a closed UDP port.",
 		Example: "  stellar node ls\n" +
 			"  stellar node ls -o wide",
 	}

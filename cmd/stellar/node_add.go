@@ -35,11 +35,12 @@ func (a *app) nodeAddCommand() *cobra.Command {
 	c := &nodeAdd{sshJoin: sshJoin{app: a}}
 	cmd := &cobra.Command{
 		Use: "add DESTINATION", Short: "Install Stellar on a machine over ssh and join it to the cluster", Args: cobra.ExactArgs(1),
-		Long: "Run this on a server. It checks the machine's requirements, installs this version of Stellar\n" +
+		Long: "Run this on a control node. It checks the machine's requirements, installs this version of Stellar\n" +
 			"or --package, joins the machine with a new token, and tests the path to it. The machine\n" +
 			"needs systemd or OpenRC. If it lacks containerd or nftables, the command offers to install them\n" +
-			"with apt or dnf; --yes accepts. After a failure, run the command again.\n\n" + aboutDestination + "\n\n" +
-			"If the server cannot reach the machine by ssh, run `stellar cluster join --ssh DESTINATION`\n" +
+			"with apt or dnf; --yes accepts. After a failure, run the command again.\n\n" +
+			aboutDestination + "\n\n" +
+			"If the control node cannot reach the machine by ssh, run `stellar cluster join --ssh DESTINATION`\n" +
 			"on the machine.",
 		Example: "  stellar node add admin@192.0.2.2\n" +
 			"  stellar node add ssh://root@db.example.com:2222 --name db --role node\n" +
@@ -49,7 +50,7 @@ func (a *app) nodeAddCommand() *cobra.Command {
 	f.StringVar(&c.file, "package", "", "install this .deb, .rpm or .tar.gz (at most 256 MiB) instead of a copy of the local installation")
 	f.StringVar(&c.name, "name", "", "name of the new node (default its host name)")
 	f.StringVar(&c.advertise, "advertise", "", "address, DNS name, interface or range at which other nodes reach the new one (default detected)")
-	f.StringVar(&c.server, "server", "", "HOST[:PORT] at which the machine reaches a server (default try the known addresses)")
+	f.StringVar(&c.server, "server", "", "HOST[:PORT] at which the machine reaches a control node (default try the known addresses)")
 	c.addFlags(cmd, "")
 	return a.call(cmd, noTimeout, c.run) // There is no timeout, because password prompts and uploads can be slow.
 }
@@ -249,7 +250,7 @@ func (c *nodeAdd) join(ctx context.Context, cl *client.Client) (api.Joined, erro
 	}
 	joined, err := c.tryAddresses(ctx, c.addresses(), token.Secret, c.machine.Join)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeUnreachable {
-		err = e.WithHint("open the server's TCP port in its firewall, or pass an address that the machine can reach with --server")
+		err = e.WithHint("open the control node's TCP port in its firewall, or pass an address that the machine can reach with --server")
 	}
 	return joined, err
 }

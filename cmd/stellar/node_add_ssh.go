@@ -45,7 +45,7 @@ func (j *sshJoin) addFlags(cmd *cobra.Command, sshOnly string) {
 	f := cmd.Flags()
 	f.StringVar(&j.replace, "replace", "", "name of the member that the joining node replaces")
 	f.BoolVar(&j.follow, "follow", false, "keep the new node outside Raft, like a node behind a NAT; needs the role node")
-	f.StringVar(&j.role, "role", "", sshOnly+"server (may change the whole cluster) or node (default server; node with --follow)")
+	f.StringVar(&j.role, "role", "", sshOnly+"server for a control node, which may change the whole cluster, or node for a worker (default server; node with --follow)")
 	f.StringArrayVar(&j.options, "ssh-option", nil, sshOnly+"KEY=VALUE for ssh -o, such as IdentityFile=key.pem; repeatable")
 }
 
@@ -130,7 +130,7 @@ func (j *sshJoin) tryAddresses(ctx context.Context, addresses []string, token ap
 		failures = append(failures, err.Error())
 	}
 	if len(failures) == 0 {
-		return joined, api.Errorf(api.CodeUnreachable, "no address of a server is known")
+		return joined, api.Errorf(api.CodeUnreachable, "no address of a control node is known")
 	}
 	return joined, api.Errorf(api.CodeUnreachable, "%s", strings.Join(failures, "; "))
 }
@@ -151,5 +151,5 @@ func isServer(n api.Node) bool {
 }
 
 func (j *sshJoin) warnUnrevoked(id string, err error) {
-	j.steps.say(fmt.Sprintf("warning: cannot revoke the token: %v. It expires within %s; or type on a server: stellar cluster token revoke %s", err, provision.TokenTTL, id))
+	j.steps.say(fmt.Sprintf("warning: cannot revoke the token: %v. It expires within %s; or type on a control node: stellar cluster token revoke %s", err, provision.TokenTTL, id))
 }

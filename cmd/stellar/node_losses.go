@@ -107,7 +107,7 @@ func (d departure) lostPorts(in nodeInventory) (lines []string) {
 func (d departure) lostTargets(in nodeInventory) (lines []string) {
 	for _, f := range in.ports {
 		if f.Pin.Node == d.node.Name && f.Node != d.node.Name && !f.Pin.ByLabel {
-			lines = append(lines, fmt.Sprintf("the target of port %s of node %s, %s, so that the port closes; to give the port another target, type on a server: `%s`",
+			lines = append(lines, fmt.Sprintf("the target of port %s of node %s, %s, so that the port closes; to give the port another target, type on a control node: `%s`",
 				f.Listen(), f.Node, f.Pin, portadmin.PinCommand(f, "NODE")))
 		}
 	}
@@ -259,7 +259,7 @@ func (d departure) revokesTokens() bool {
 func (d departure) lostTokens(in nodeInventory) (lines []string) {
 	condition := ""
 	if d.node.Role == api.RoleFollower {
-		condition = ", if the node joined with the role server"
+		condition = ", if the node joined as a control node"
 	}
 	for _, t := range in.tokens {
 		if t.State == api.TokenValid {

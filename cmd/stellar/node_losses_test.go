@@ -60,7 +60,7 @@ func TestLossesNamePinnedPorts(t *testing.T) {
 	}
 	got := departure{node: api.Node{Name: "old"}}.losses(nodeInventory{ports: []api.PortForward{port("server", "old"), port("spare", "attic")}})
 	want := []string{"the target of port 80/tcp of node server, container web on node old, so that the port closes; " +
-		"to give the port another target, type on a server: `stellar port add 80/tcp web:80 --network proxy --node server --pin NODE`"}
+		"to give the port another target, type on a control node: `stellar port add 80/tcp web:80 --network proxy --node server --pin NODE`"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

@@ -54,7 +54,8 @@ func (a *app) nodeRmCommand() *cobra.Command {
 			"It first lists what the cluster loses with the node, such as its forwarded ports.\n\n" +
 			"With --force --dead, you confirm that the machine is switched off, so its subnet can be\n" +
 			"reused. This also ends the quarantine of a node that was removed earlier. If a running\n" +
-			"node has taken that node's name, NAME means the removed node.",
+			"node has taken that node's name, NAME means the removed node.\n\n" +
+			"If a removed machine comes back, its new containers get no network until it joins again.",
 		Example: "  stellar node rm home\n" +
 			"  stellar node rm home --force --dead  # the machine is gone",
 		Args: func(cmd *cobra.Command, args []string) error {

@@ -23,8 +23,9 @@ func (a *app) portAddCommand() *cobra.Command {
 	var spec api.PortForwardSpec
 	cmd := &cobra.Command{
 		Use: "add PORT TARGET", Short: "Forward a port of this node to a container on any node", Args: cobra.ExactArgs(2),
-		Long: "PORT is [ADDRESS:|private:]PORT[-PORT][/udp], as for published ports. TARGET is NAME[:PORT[-PORT]]:\n" +
-			"a container or a service, and by default the same port. The program sees its clients' addresses.\n\n" +
+		Long: "PORT is [ADDRESS:|private:]PORT[-PORT][/udp], as for published ports. TARGET is\n" +
+			"NAME[:PORT[-PORT]]: a container or a service, and by default the same port. The program sees\n" +
+			"its clients' addresses.\n\n" +
 			"The port is pinned to the target that has the name now. Only that target and its replicas ever\n" +
 			"get the port, and it is closed while none of them runs. If another target of that name has\n" +
 			"replaced them on their node and in their network, the repeated command asks whether to pin the\n" +
@@ -43,7 +44,9 @@ func (a *app) portAddCommand() *cobra.Command {
 			"A program of a host, a container in host mode and a LAN device need a name first: see\n" +
 			"`stellar service add`. Like a container behind a VPN or on macvlan, they see a private address\n" +
 			"in place of each client's, which many programs trust. A port to such a target needs --masquerade,\n" +
-			"unless it is at private: or 127.0.0.1. --yes does not imply the flag.",
+			"unless it is at private: or 127.0.0.1. --yes does not imply the flag.\n\n" +
+			"A port without --masquerade closes if its target's default route moves to a VPN. The flag\n" +
+			"stays until you type --masquerade=false, or pin the port to another target.",
 		Example: "  stellar port add 2222 git:22 --network code-default\n" +
 			"  stellar port add 27015-27020/udp game\n" +
 			"  stellar port add 2222 git:22 --allow-from 203.0.113.7,198.51.100.0/24\n" +
@@ -151,7 +154,14 @@ func (a *app) portLsCommand() *cobra.Command {
 			"`stellar ps` lists the ports that containers publish.\n\n" +
 			"--public answers what the internet can reach: the forwarded and published ports of the nodes\n" +
 			"with a public address, including Docker's, and the host names of the proxies behind them. It\n" +
-			"sends no probes. If a node does not answer, it says that the list is incomplete.",
+			"sends no probes. If a node does not answer, it says that the list is incomplete.\n\n" +
+			"In its host names, * means any name, ~ begins a regular expression, \"(some requests)\" marks a\n" +
+			"rule with further conditions, and \"(refused)\" a router that answers 418. It covers Traefik and\n" +
+			"caddy-docker-proxy, and ignores Traefik's constraints and priorities. HIDES-VISITORS marks a\n" +
+			"port whose target sees a private address in place of each visitor's.\n\n" +
+			"The list does not know firewalls, the ports that a home router or another tunnel opens, or\n" +
+			"those of plain nerdctl, podman and Swarm. An incomplete list exits with 0, so a script reads\n" +
+			"the JSON fields complete and gaps.",
 		Example: "  stellar port ls\n  stellar port ls --public",
 	}
 	public := cmd.Flags().Bool("public", false, "list everything that the internet can reach")

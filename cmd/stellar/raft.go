@@ -106,9 +106,9 @@ func (a *app) raftStatsCommand() *cobra.Command {
 			"voters that answer the leader and store its entries.\n\n" +
 			"A Raft member also shows its number of followers, how many entries the slowest follower\n" +
 			"lags, and how many snapshots it has sent since it started.\n\n" +
-			"A follower (`stellar cluster join --follow`) is not a Raft member. It shows its server,\n" +
+			"A follower (`stellar cluster join --follow`) is not a Raft member. It shows its control node,\n" +
 			"whether it is connected, its lag and the time since the last message. Its other values are\n" +
-			"the last ones that the server sent.",
+			"the last ones that the control node sent.",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		s, err := cl.RaftStats(ctx)

@@ -46,24 +46,25 @@ type memberVerb struct {
 
 var (
 	promote = memberVerb{
-		name: "promote", short: "Make a server a voter",
-		long: "The server must be reachable and up to date. Servers are normally promoted automatically,\n" +
-			"in pairs; this command promotes one now. A worker node first becomes a server, and keeps\n" +
-			"its subnet and its containers.\n" +
-			"A node that the servers cannot dial, such as one behind a NAT, is refused.\n\n" +
-			"It also undoes `stellar raft demote` and `stellar raft remove`. Once five or seven servers\n" +
+		name: "promote", short: "Give a node a vote",
+		long: "The control node must be reachable and up to date. Control nodes are normally promoted\n" +
+			"automatically, in pairs; this command promotes one now. A worker first becomes a control node,\n" +
+			"and keeps its subnet and its containers. A node that the control nodes cannot dial, such as\n" +
+			"one behind a NAT, is refused.\n\n" +
+			"It also undoes `stellar raft demote` and `stellar raft remove`. Once five or seven control nodes\n" +
 			"vote, the leader maintains that number.",
 		action: "promote %s although the quorum will have no spare voter", call: (*client.Client).PromotePeer,
 	}
 	demote = memberVerb{
 		name: "demote", short: "Make a voter a non-voter",
-		long: "The server gets no vote until you promote it. If fewer than three voters remain, a spare\n" +
-			"server takes the vote. A leader transfers leadership first. Fails if the remaining voters\n" +
-			"would have no quorum.",
+		long: "The control node gets no vote until you promote it. If fewer than three voters remain, a spare\n" +
+			"control node takes the vote. A leader transfers leadership first. Fails if the remaining voters\n" +
+			"would have no quorum.\n\n" +
+			"To go from five voters to three, demote two. To move a vote, promote the new node first.",
 		action: "demote %s although the quorum may be lost", call: (*client.Client).DemotePeer,
 	}
 	remove = memberVerb{
-		name: "remove", short: "Remove a server from Raft",
+		name: "remove", short: "Remove a control node from Raft",
 		long: "The node keeps its subnet and its running containers, but receives no more updates, and\n" +
 			"attaches no new containers. `stellar cluster join HOST:PORT` on the node brings it back. To\n" +
 			"remove it from the cluster, use `stellar node rm`.\n\n" +

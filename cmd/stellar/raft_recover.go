@@ -28,7 +28,13 @@ func (a *app) raftRecoverCommand() *cobra.Command {
 			"The store is copied first. The node becomes the only voter of a new generation. Other nodes\n" +
 			"are fenced until they reach it; then they rejoin and reclaim their subnets automatically.\n" +
 			"No new subnet is allocated until `stellar cluster end-reclaim`. Running containers keep\n" +
-			"their networks.",
+			"their networks.\n\n" +
+			"Recover only one node. If no voter is left, copy tls/ca.key from a former voter into the data\n" +
+			"directory of a remaining control node, and recover that node. If the only voter's store is\n" +
+			"damaged, recover the second control node, and do not remove the damaged one.\n\n" +
+			"To go on from a copy of the data directory, stop the agent, put the copy in place, and recover\n" +
+			"the node; on a reinstalled machine, first type `stellar agent same-machine`. Never do that\n" +
+			"while other voters run, because the node would lose changes that it has confirmed to them.",
 		Example: "  stellar raft recover --dry-run\n" +
 			"  stellar raft recover",
 	}

@@ -42,7 +42,8 @@ func cliMarkdown(root *cobra.Command) string {
 	w.WriteString("With `-o json` lists are `{\"apiVersion\": \"stellar/v1\", \"kind\": …, \"items\": […]}`, and an error is\n" +
 		"`{\"error\": {\"code\", \"message\", \"hint\"}}` on standard error. Unless that is a terminal or `--debug` is given, no text precedes the error:\n" +
 		"its field `notes` lists the command's warnings and progress messages. A command that succeeds prints them as text when it ends.\n\n")
-	w.WriteString("[Without a leader](internals/cluster.md#commands-without-a-leader), a result that may be out of date has a warning, and the field `replica` in JSON.\n\n")
+	w.WriteString("Without a leader, a result that may be out of date has a warning. Its JSON field `replica` is then `leaderless`, or `not-caught-up`\n" +
+		"if no leader has answered since the agent started.\n\n")
 	w.command(root)
 	w.shared()
 	for _, cmd := range commands[1:] {

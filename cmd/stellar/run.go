@@ -35,7 +35,10 @@ func (a *app) runCommand() *cobra.Command {
 			"The networks host, none, bridge and container:NAME, and nerdctl's stellar, are passed on\n" +
 			"unchanged. STELLAR_ENGINE=docker uses Docker where nerdctl is installed, too.\n\n" +
 			"If a network cannot be attached, the command prints the reason, removes the container and\n" +
-			"fails. With -l stellar.io/strict=false, the container starts anyway and is attached later.",
+			"fails. With -l stellar.io/strict=false, the container starts anyway and is attached later.\n\n" +
+			"A mapping without a host port gets one from 61000 to 65535, and keeps it through restarts.\n" +
+			"With IPv6 on, 80:80 serves both families, 0.0.0.0:80:80 only IPv4, and [::]:80:80 only IPv6.\n" +
+			"With plain nerdctl or CNI, 0.0.0.0 serves both. A container publishes at most 1,024 ports.",
 		Example: "  stellar run -d --name web -p 80:80 nginx\n" +
 			"  stellar run -d --name cache --network staging redis",
 		DisableFlagParsing: true,

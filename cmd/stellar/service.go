@@ -39,7 +39,10 @@ func (a *app) serviceLsCommand() *cobra.Command {
 			"ports are probed, in a way that their programs do not see, and UDP ports are not.\n\n" +
 			"If a node does not report, its services are unknown and the command warns. The exit code is 0\n" +
 			"whatever the services' states are; `stellar check` fails for a service that is broken.\n" +
-			"-o name prints each service once, as PROJECT/SERVICE, or as NAME outside a project.",
+			"-o name prints each service once, as PROJECT/SERVICE, or as NAME outside a project.\n\n" +
+			"A stopped container with the label stellar.io/service counts as down until you delete it. One\n" +
+			"that has exited with code 0 counts as finished, unless it has the label stellar.io/ready or\n" +
+			"stellar.io/ports; give a database one of them.",
 		Example: "  stellar service ls\n  stellar service ls shop -o wide",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {

@@ -24,7 +24,9 @@ func (a *app) webCommand() *cobra.Command {
 		Long: "The page is read-only and is served only to this machine. To enable it, set web.listen in\n" +
 			"the configuration file. The URL contains an access token: treat it like a password.\n\n" +
 			"To open the page from another computer, forward its port by SSH, as with\n" +
-			"`ssh -L 9643:127.0.0.1:9643 USER@HOST`, and open the same URL there.",
+			"`ssh -L 9643:127.0.0.1:9643 USER@HOST`, and open the same URL there.\n\n" +
+			"To replace the token, delete web-token in the data directory, and restart the agent. The page\n" +
+			"shows only its own node's probes; `stellar check --all-nodes` tests all paths.",
 		Example: "  stellar web",
 	}
 	flags.add(cmd, "data-dir")

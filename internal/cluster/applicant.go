@@ -98,7 +98,7 @@ func (l *Local) joinListed(ctx context.Context, s api.JoinSpec) (api.Joined, err
 	switch {
 	case l.applicant == nil:
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "no address is given, and the configuration has no cluster.join").
-			WithHint("name a server: `stellar cluster join --ssh USER@SERVER`")
+			WithHint("name a control node: `stellar cluster join --ssh USER@SERVER`")
 	case l.HasCluster():
 		return l.Joiner.Membership(s)
 	}

@@ -26,7 +26,7 @@ import (
 )
 
 // errRestarting is returned while the node waits for the restart that gives it another identity.
-var errRestarting = api.Errorf(api.CodeConflict, "the agent is restarting with a restored server").WithHint("stellar status --wait")
+var errRestarting = api.Errorf(api.CodeConflict, "the agent is restarting with a restored control node").WithHint("stellar status --wait")
 
 // Local represents this node before its store is open. It serializes calls of Init, Join and RestoreServer.
 type Local struct {

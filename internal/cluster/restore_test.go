@@ -77,7 +77,7 @@ func TestRestoreServer(t *testing.T) {
 	if _, err := must(n.OpenTLS()).CA(); err != nil {
 		t.Error(err)
 	}
-	if _, err := n.RestoreServer(t.Context(), b, true); err == nil || !strings.Contains(err.Error(), "already is server a") {
+	if _, err := n.RestoreServer(t.Context(), b, true); err == nil || !strings.Contains(err.Error(), "already is control node a") {
 		t.Errorf("a second restore here: %v", err)
 	}
 	other := mustLoad(t, *loneNode(t).Config())

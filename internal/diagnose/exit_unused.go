@@ -88,7 +88,7 @@ func (e storedExit) bypassed(dockerNetwork string) cause.Finding {
 	f := cause.Finding{
 		Code: cause.ExitBypassed, Subject: dockerNetwork,
 		Message: fmt.Sprintf("the Docker network %s is not connected to Stellar, so it does not use the exit %s of network %s", dockerNetwork, e.Node, e.Network),
-		Mend:    fmt.Sprintf("`stellar docker connect %s`; or, on a server: `stellar network set %s --exit none`", dockerNetwork, e.Network),
+		Mend:    fmt.Sprintf("`stellar docker connect %s`; or, on a control node: `stellar network set %s --exit none`", dockerNetwork, e.Network),
 	}
 	if e.networkExists && !e.holdsSubnet {
 		f.Mend = fmt.Sprintf("if it belongs to that network: `stellar docker connect --join %s`; otherwise give its project another name", dockerNetwork)

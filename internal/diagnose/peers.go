@@ -162,7 +162,7 @@ func (p *parts) ask(ctx context.Context, m ipam.Node, q *check.Peer) {
 
 // noConnection is shown when a call to a node behind a NAT fails. The original error would mislead, because it names
 // the node's private address.
-const noConnection = "it is behind a NAT, and has no working connection to this node or a server"
+const noConnection = "it is behind a NAT, and has no working connection to this node or a control node"
 
 // isSilence reports whether a call has failed because the other agent did not answer.
 func isSilence(err error) bool {

@@ -53,7 +53,7 @@ func (w *tracing) requestConnection(ctx context.Context) api.TraceHop {
 func connectionHop(node string, port uint16, side api.TraceSide, err error) api.TraceHop {
 	switch {
 	case err != nil && api.CodeOf(err) == api.CodeDenied:
-		return trace.NoConnection(node, port, "only servers may send packets from another node, so type the command on node "+node+" or on a server")
+		return trace.NoConnection(node, port, "only control nodes may send packets from another node, so type the command on node "+node+" or on a control node")
 	case err != nil:
 		return trace.NoConnection(node, port, err.Error())
 	case side.Port == nil:

@@ -299,7 +299,7 @@ groups:
         annotations:
           summary: 'the certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}'
           runbook: '/usr/share/doc/stellar/metrics.md#stellarcertificateexpires'
-      # The cluster's certificate authority cannot be renewed. Create a new cluster before it expires.
+      # The cluster's certificate authority lasts 20 years, and cannot be renewed. Create a new cluster before it expires.
       - alert: StellarCAExpires
         expr: 'min by (job) (stellar_ca_expiry_timestamp_seconds) - time() < 60 * 86400'
         for: 1h

@@ -36,7 +36,7 @@ var (
 // errOwnerOn returns ErrOwnerElsewhere for an owner that has its address on the given node.
 func errOwnerOn(node ipam.Node, refusal error) error {
 	if node.Removed {
-		return fmt.Errorf("%w, the removed node %s (if that was this machine, type `stellar node rm %s --force --dead` on a server): %w",
+		return fmt.Errorf("%w, the removed node %s (if that was this machine, type `stellar node rm %s --force --dead` on a control node): %w",
 			ErrOwnerElsewhere, node.Name, node.ID, refusal)
 	}
 	return fmt.Errorf("%w, %s: %w", ErrOwnerElsewhere, node.Name, refusal)

@@ -22,7 +22,7 @@ const (
 	hintSubnets  = hintIpamLs + "; if the last owner of a quarantined subnet is dead, free it with `stellar ipam release SUBNET`"
 	hintEndpoint = "`stellar ps --all-nodes` lists the containers that have addresses on that node; to remove the node anyway, repeat the command with `--force`"
 	hintAttached = "delete the containers that `stellar ps --all-nodes` lists in it; to detach them instead: repeat the command with `--force`"
-	hintToken    = "create a new token on a server: `stellar cluster token create`"
+	hintToken    = "create a new token on a control node: `stellar cluster token create`"
 	hintTokens   = "`stellar cluster token ls` shows the tokens"
 )
 

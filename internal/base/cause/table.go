@@ -44,7 +44,8 @@ var Kinds = []Kind{
 	{Code: IngressDrop, Traits: Local, Meaning: "A firewall rule drops packets as they enter an interface."},
 	{Code: TCDrop, Meaning: "A tc filter drops packets."},
 	{Code: BridgeDrop, Traits: Local, Meaning: "A firewall rule for bridges drops packets."},
-	{Code: DockerRules, Traits: Transient, Meaning: "Docker's own firewall rules are gone, as after a flush of the ruleset."},
+	{Code: DockerRules, Traits: Transient, Meaning: "Docker's own firewall rules are gone, as after a flush of the ruleset. Only a restart of dockerd restores them, " +
+		"which stops its containers unless it has `live-restore`. Before Docker 28, the fix also sets the policy of FORWARD to DROP; omit that on a router."},
 	{Code: BrNetfilter, Traits: OnPath, Meaning: "`br_netfilter` passes bridged packets to a firewall that drops them."},
 	{Code: ForwardDrop, Traits: OnPath,
 		Meaning: "The host's firewall drops forwarded packets, of IPv4 or IPv6. For IPv6, that also cuts the traffic within one bridge."},

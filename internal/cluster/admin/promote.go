@@ -28,8 +28,8 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 	case isSelf && forwarded && (outsideRaft || n.hasWorkerCertificate()):
 		return api.RaftPeer{Node: n.Identity().Name, ID: c.Node}, n.enterRaft(ctx)
 	case n.Follows() && !n.InRaft(id):
-		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "this node follows a server and cannot promote").
-			WithHint("run it on a server: stellar raft promote " + n.Node(id).Name)
+		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "this node follows a control node and cannot promote").
+			WithHint("run it on a control node: stellar raft promote " + n.Node(id).Name)
 	}
 	if err := n.refuseWorker(); err != nil {
 		return api.RaftPeer{}, err
@@ -46,7 +46,7 @@ func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPee
 func (n *Parts) enterRaft(ctx context.Context) error {
 	// The server that forwarded the request may not know yet that this node is behind a NAT.
 	if n.Hidden() {
-		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT", n.Identity().Name).WithHint(dialHint)
+		return api.Errorf(api.CodeConflict, "%s cannot be a control node, because it is behind a NAT", n.Identity().Name).WithHint(dialHint)
 	}
 	switch isWorker := n.hasWorkerCertificate(); {
 	case n.Follows(), isWorker && !n.OutOfRaft():
@@ -160,7 +160,7 @@ func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 	// A Raft member has caught up already, and would get its vote just before its restart.
 	for wasInRaft && !n.isUp(ctx, m) {
 		if !chans.Sleep(ctx, promotePoll) {
-			return api.Errorf(api.CodeTimeout, "%s is a server now, but has not restarted", m.Name).WithHint("on " + m.Name + ": `stellar check`")
+			return api.Errorf(api.CodeTimeout, "%s is a control node now, but has not restarted", m.Name).WithHint("on " + m.Name + ": `stellar check`")
 		}
 	}
 	for {
@@ -169,7 +169,7 @@ func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 		case errors.Is(err, raftstore.ErrNotMember), errors.Is(err, raftstore.ErrNotReady):
 		case errors.Is(err, raftstore.ErrQuorum) && n.pairAwaitsPromotion():
 		case errors.Is(err, raftstore.ErrQuorum):
-			return api.Errorf(api.CodeConflict, "%s is a server now, but %w: %w", m.Name, errAwaitsPair, err).WithHint(pairHint)
+			return api.Errorf(api.CodeConflict, "%s is a control node now, but %w: %w", m.Name, errAwaitsPair, err).WithHint(pairHint)
 		default:
 			return membership.Outcome(err)
 		}
@@ -205,7 +205,7 @@ func (n *Parts) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange)
 	dialling, cancel := context.WithTimeout(ctx, membership.RelayTimeout)
 	defer cancel()
 	if err := n.Port.ReachesAny(dialling, m.ID); err != nil {
-		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it cannot be dialled: %w", m.Name, err).WithHint(dialHint)
+		return api.Errorf(api.CodeConflict, "%s cannot be a control node, because it cannot be dialled: %w", m.Name, err).WithHint(dialHint)
 	}
 	if err := n.SetRole(ctx, m.ID, ipam.RoleServer); err != nil {
 		return err
@@ -221,13 +221,13 @@ func (n *Parts) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange)
 var (
 	dialHint        = "choose another node, or forward the node-to-node port (TCP and UDP) to this one; then, " + hint.SetConfig("advertise", "ADDRESS").On("that node").Quoted()
 	pairHint        = "the cluster goes from one voter straight to three, so promote one more node: stellar raft promote NAME; to have two voters: " + api.HintRepeat("--force")
-	secondVoterHint = "a server needs no vote to take over, and a third server makes all three voters; to have two voters anyway: " + api.HintRepeat("--force")
+	secondVoterHint = "a control node needs no vote to take over, and a third control node makes all three voters; to have two voters anyway: " + api.HintRepeat("--force")
 )
 
 // refuseHidden returns an error if m is behind a NAT and therefore cannot be a voter.
 func (n *Parts) refuseHidden(m ipam.Node) error {
 	if n.BehindNAT(m.ID) {
-		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT and the other servers cannot dial it", m.Name).WithHint(dialHint)
+		return api.Errorf(api.CodeConflict, "%s cannot be a control node, because it is behind a NAT and the other control nodes cannot dial it", m.Name).WithHint(dialHint)
 	}
 	return nil
 }

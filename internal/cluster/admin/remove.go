@@ -134,7 +134,7 @@ func (n *Parts) refuseRequest(ctx context.Context, r api.NodeRemoval) error {
 	}
 	if n.OutOfRaft() {
 		return api.Errorf(api.CodeConflict, "this %w, so it cannot change the cluster", membership.ErrOutOfRaft).
-			WithHint("on another server: `stellar node rm " + n.NameOf(id) + "`")
+			WithHint("on another control node: `stellar node rm " + n.NameOf(id) + "`")
 	}
 	if r.Dead {
 		return n.refuseRunningSuccessor(ctx, n.Node(id))
@@ -146,7 +146,7 @@ func (n *Parts) refuseRequest(ctx context.Context, r api.NodeRemoval) error {
 // join tokens. If the server is distrusted, it also returns commands that revoke the tokens. Otherwise the tokens stay
 // valid, so that waiting machines can still join.
 func (n *Parts) exposedSecrets(m ipam.Node, distrusted bool) (revoke []ipam.Command, warnings []string) {
-	warnings = []string{m.Name + " was a server and may have the cluster's CA key: delete it there: " + hint.AsRoot("stellar agent reset").Elsewhere().Quoted() +
+	warnings = []string{m.Name + " was a control node and may have the cluster's CA key: delete it there: " + hint.AsRoot("stellar agent reset").Elsewhere().Quoted() +
 		"; if the machine was compromised, create a new cluster"}
 	var ids []string
 	now := time.Now().Unix()

@@ -40,7 +40,7 @@ func (a Backend) TransferLeader(ctx context.Context, id string) (string, error) 
 			return name, nil
 		}
 	}
-	return "", api.Errorf(api.CodeConflict, "the transfer has failed: %s is the leader", name).WithHint("`stellar raft peers` shows each server's progress")
+	return "", api.Errorf(api.CodeConflict, "the transfer has failed: %s is the leader", name).WithHint("`stellar raft peers` shows each control node's progress")
 }
 
 // transferAttempts limits the elections that one transfer may cause. The wrong node can win if the successor is slow.

@@ -86,7 +86,7 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 	needsProof := rejoins && !joinedBy && !j.token.Names(known.ID)
 	if needsProof && !a.provesKey(r) {
 		return j, api.Errorf(api.CodeDenied, "%s is already a member, and the joining machine does not have that member's key", known.Name).
-			WithHint("if it is the same machine, join with a token from a server: `stellar cluster token create --replace " + known.Name + "`")
+			WithHint("if it is the same machine, join with a token from a control node: `stellar cluster token create --replace " + known.Name + "`")
 	}
 	j.follow, err = a.toFollow(r, j.command.Role)
 	return j, err
@@ -124,7 +124,7 @@ func (a *Admitter) mayReplace(ctx context.Context, j admission) error {
 		}
 		if alive {
 			return api.Errorf(api.CodeConflict, "%s is alive, and this token can replace only a lost member", j.gone.Name).
-				WithHint("switch that machine off, or join with a token from a server: `stellar cluster token create --replace " + j.gone.Name + "`")
+				WithHint("switch that machine off, or join with a token from a control node: `stellar cluster token create --replace " + j.gone.Name + "`")
 		}
 	}
 	if j.gone.ID != a.id.ID {
@@ -143,7 +143,7 @@ func (a *Admitter) mayReplace(ctx context.Context, j admission) error {
 // --replace NAME` is sent to the server NAME itself. That server would be removed before it could reply.
 func (a *Admitter) askAnother() error {
 	return api.Errorf(api.CodeConflict, "%s cannot handle its own replacement", a.id.Name).
-		WithHint("join through another server; `stellar node ls` lists the servers")
+		WithHint("join through another control node; `stellar node ls` lists the control nodes")
 }
 
 // toFollow reports whether a joining node should become a follower instead of a Raft member. A node becomes a follower
@@ -162,10 +162,10 @@ func (a *Admitter) toFollow(r peerapi.JoinRequest, role ipam.Role) (bool, error)
 		return false, nil
 	case role == ipam.RoleServer && r.Follow:
 		return false, api.Errorf(api.CodeInvalid, "--follow needs a token with role node, but this token has role server").
-			WithHint("create one on a server: `stellar cluster token create --role node`")
+			WithHint("create one on a control node: `stellar cluster token create --role node`")
 	case role == ipam.RoleServer:
 		return false, api.Errorf(api.CodeConflict, "Raft already has the maximum of %d non-voting members", others).
-			WithHint("join as a follower, with a token from a server: `stellar cluster token create --role node`")
+			WithHint("join as a follower, with a token from a control node: `stellar cluster token create --role node`")
 	}
 	return true, nil
 }

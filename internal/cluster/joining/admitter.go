@@ -263,7 +263,7 @@ func (a *Admitter) dialBackJoiner(ctx context.Context, r *peerapi.JoinRequest, j
 	case ctx.Err() != nil: // The request was cancelled, so the dial-back is inconclusive.
 		return ctx.Err()
 	default:
-		a.log.Info("cannot dial the joining machine: it will follow a server", "node", r.Name, "address", r.Address, "from", from)
+		a.log.Info("cannot dial the joining machine: it will follow a control node", "node", r.Name, "address", r.Address, "from", from)
 		r.Hidden, r.Follow = true, true
 	}
 	return nil

@@ -156,7 +156,7 @@ func (a *Admitter) signByProof(ctx context.Context, r peerapi.JoinRequest) (peer
 		return peerapi.JoinAnswer{}, ipam.ErrTokenInvalid
 	}
 	if leaf, err := x509.ParseCertificate(r.Certificate); err != nil || !time.Now().Before(leaf.NotBefore) {
-		return peerapi.JoinAnswer{}, api.Errorf(api.CodeDenied, "the certificate of %s is already valid by this server's clock", id.Name).WithHint("on both machines: " + enableNTP.Quoted())
+		return peerapi.JoinAnswer{}, api.Errorf(api.CodeDenied, "the certificate of %s is already valid by this control node's clock", id.Name).WithHint("on both machines: " + enableNTP.Quoted())
 	}
 	chain, err := a.RenewCertificate(ctx, peerapi.Caller{Node: id.Node, Name: id.Name, Raft: id.Raft}, r.CSR)
 	answer := peerapi.JoinAnswer{Cluster: id.Cluster, Chain: chain, CA: a.member.TLS.Roots()[0].Raw, Role: id.Role.String()}

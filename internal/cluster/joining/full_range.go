@@ -39,7 +39,7 @@ func fullRangeError(refusal error, lost []string, hasQuarantine bool) error {
 		return refusal // The usual hint for ipam.ErrNoAvailableSubnets says how to end a quarantine.
 	case len(lost) == 0:
 		return api.Errorf(api.CodeExhausted, "%w", refusal).
-			WithHint("on a server, remove a node that you no longer need: `stellar node rm NAME`; `stellar ipam ls` shows the subnets")
+			WithHint("on a control node, remove a node that you no longer need: `stellar node rm NAME`; `stellar ipam ls` shows the subnets")
 	}
 	lost = slices.Sorted(slices.Values(lost))
 	names := strings.Join(lost[:min(len(lost), maxLostNamed)], ", ")
@@ -47,5 +47,5 @@ func fullRangeError(refusal error, lost []string, hasQuarantine bool) error {
 		names += fmt.Sprintf(" and %d more", more)
 	}
 	return api.Errorf(api.CodeExhausted, "%w; these lost nodes still have subnets: %s", refusal, names).
-		WithHint(fmt.Sprintf("if %s is gone for good, free its subnet on a server: `stellar node rm %[1]s --force --dead`", lost[0]))
+		WithHint(fmt.Sprintf("if %s is gone for good, free its subnet on a control node: `stellar node rm %[1]s --force --dead`", lost[0]))
 }

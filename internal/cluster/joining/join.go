@@ -37,7 +37,7 @@ func (j *Joiner) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 			return j.addCandidate(ctx, "", s)
 		}
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "no token: pass --token-file FILE, or --token-file - for standard input").
-			WithHint("create a token on a server: `stellar cluster token create`")
+			WithHint("create a token on a control node: `stellar cluster token create`")
 	}
 	token, err := pki.ParseToken(s.Token.Reveal())
 	if err != nil {
@@ -185,7 +185,7 @@ func (j *Joiner) joined(answer peerapi.JoinAnswer, server string) api.Joined {
 	out := api.Joined{Cluster: answer.Cluster, Node: j.id.Name, Network: answer.NetworkPrefix, Subnet: answer.Subnet, Role: answer.Role, Warnings: []string{}, Changed: true}
 	own := j.self.Advertised()
 	if answer.Hidden && expectsInbound(own.Addr(), j.self.Config().Advertise, server) {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("this node joins with the role node, because the server cannot connect to %s; check this machine's firewall", own))
+		out.Warnings = append(out.Warnings, fmt.Sprintf("this node joins as a worker, because the control node cannot connect to %s; check this machine's firewall", own))
 	}
 	if len(answer.CutOff) > 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("these clients connected through the replaced node and are cut off: %s; add each again: stellar client add NAME",

@@ -78,7 +78,7 @@ func (a *Admitter) admitRouter(ctx context.Context, r peerapi.JoinRequest, key [
 	}
 	if known && !again && !a.provesKey(r) {
 		return answer, api.Errorf(api.CodeDenied, "%s is already a member, and the joining machine does not have that member's key", r.Name).
-			WithHint("on a server: `stellar node rm " + r.Name + "`, then join again")
+			WithHint("on a control node: `stellar node rm " + r.Name + "`, then join again")
 	}
 	der, err := ca.Sign(r.CSR, pki.Identity{Cluster: ca.Cluster(), Node: r.Node, Name: r.Name, Role: ipam.RoleRouter}, now, pki.LeafLife)
 	if err != nil {

@@ -137,7 +137,7 @@ func RenewByProof(ctx context.Context, tls *pki.Store, servers []string, csr []b
 	}
 	id, _ := tls.Identity()
 	request := peerapi.JoinRequest{Node: id.Node, Name: id.Name, Mode: ipam.ModeBridge, CSR: csr, Certificate: proof.Certificate, Proof: proof.Signature}
-	err = errors.New("no server is known")
+	err = errors.New("no control node is known")
 	for _, address := range servers {
 		hc := peer.JoinClient(pki.Token{Cluster: id.Cluster, CAHash: hash}, address)
 		asking, cancel := context.WithTimeout(ctx, proofTimeout)
@@ -146,7 +146,7 @@ func RenewByProof(ctx context.Context, tls *pki.Store, servers []string, csr []b
 		cancel()
 		hc.CloseIdleConnections()
 		if err == nil && len(answer.Chain) == 0 {
-			err = errors.New("the server returned no certificate")
+			err = errors.New("the control node returned no certificate")
 		}
 		if err == nil {
 			return answer.Chain[0], nil

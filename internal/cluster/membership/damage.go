@@ -44,7 +44,7 @@ func (n *Self) checkStore() error {
 		return nil // what else is wrong shows when the store is opened for good
 	}
 	if peers, unknown := n.readPeers(); unknown == nil && len(peers) == 0 {
-		n.broken = fmt.Errorf("%w; this was the cluster's only server, so its store is left in place", err)
+		n.broken = fmt.Errorf("%w; this was the cluster's only control node, so its store is left in place", err)
 		n.log.Error("the store is damaged; no new containers are attached, running containers keep their networks", "err", n.broken)
 		return nil
 	}

@@ -23,7 +23,7 @@ func Outcome(err error) error {
 		{raftstore.ErrNotStarted, api.CodeNoLeader, "try again"},
 		{raftstore.ErrOldMember, api.CodeConflict, "upgrade Stellar on that node: `sudo apt install ./stellar_VERSION_amd64.deb`; if the node is permanently gone: `stellar node rm NAME --force --dead`"},
 		{raftstore.ErrQuorum, api.CodeConflict, "`stellar raft peers` shows the voters"},
-		{raftstore.ErrNotReady, api.CodeConflict, "`stellar raft peers` shows each server's progress"},
+		{raftstore.ErrNotReady, api.CodeConflict, "`stellar raft peers` shows each control node's progress"},
 		{raftstore.ErrNotMember, api.CodeNotFound, "`stellar raft peers` shows the members"},
 	} {
 		if errors.Is(err, c.is) {

@@ -120,7 +120,7 @@ func (n *Member) Unfence() {
 type supersededError struct{}
 
 func (supersededError) Error() string {
-	return "this server was restored from a backup on another machine"
+	return "this control node was restored from a backup on another machine"
 }
 func (supersededError) Is(target error) bool { return target == ErrRemoved }
 

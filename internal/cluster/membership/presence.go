@@ -198,7 +198,7 @@ func (n *Member) AskFollowers(ctx context.Context) Following {
 				f.Heard[s.Node] = true
 			}
 			if err != nil && !errors.Is(err, context.Canceled) && m.Voter {
-				n.log.Debug("it is not known who follows a server", "server", m.Node, "err", err)
+				n.log.Debug("it is not known who follows a control node", "server", m.Node, "err", err)
 			}
 		})
 	}

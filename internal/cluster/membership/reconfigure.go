@@ -51,7 +51,7 @@ func wasRemoved(dir string) bool {
 func renameHint(dir, name, newName string) string {
 	leave := "`stellar cluster leave`"
 	if _, err := os.Lstat(filepath.Join(dir, routerFile)); !errors.Is(err, fs.ErrNotExist) {
-		leave = fmt.Sprintf("on a server: `stellar node rm %s`; here: %s", name, resetCommand.Quoted())
+		leave = fmt.Sprintf("on a control node: `stellar node rm %s`; here: %s", name, resetCommand.Quoted())
 	}
 	return fmt.Sprintf("to join again as %s: %s, then %s, then `stellar cluster join --ssh USER@SERVER`, or `stellar cluster init` if this was the only member",
 		newName, leave, hint.SetConfig("node-name", newName).Quoted())

@@ -40,7 +40,7 @@ func (n *Member) checkRaft(add AddCheck) {
 	case s.DivergedFrom != "":
 		add(cause.CheckRaft, api.Warn, fmt.Sprintf("stays at index %d, because the leader's history differs", s.AppliedIndex))
 	case s.State == "following" && s.Following == "":
-		add(cause.CheckRaft, api.Warn, "follows no server: none is reachable; using the last known state")
+		add(cause.CheckRaft, api.Warn, "follows no control node: none is reachable; using the last known state")
 	case s.State == "following":
 		add(cause.CheckRaft, api.OK, fmt.Sprintf("follows %s, %d behind, index %d", n.NameOf(s.Following), s.Behind, s.AppliedIndex))
 	default:

@@ -135,7 +135,7 @@ func (n *Member) errLastVoter(id ipam.NodeID) error {
 	if i := slices.IndexFunc(others, func(m ipam.Node) bool { return !n.InRaft(m.ID) && !n.BehindNAT(m.ID) }); i >= 0 {
 		hints = append(hints, "make another node a voter first: `stellar raft promote "+others[i].Name+" --force`")
 	}
-	hints = append(hints, "to move to a new server, add it first: `stellar node add USER@HOST`")
+	hints = append(hints, "to move to a new control node, add it first: `stellar node add USER@HOST`")
 	if len(others) > 0 {
 		hints = append(hints, "to end the cluster, remove each other node first: `stellar node rm "+others[0].Name+"`")
 	}

@@ -16,7 +16,7 @@ var (
 	// ErrWrongNode is returned when another node than the expected one answers.
 	ErrWrongNode = errors.New("another node answers at this address")
 	// ErrNotServer is returned when any server would do and the one that answers is none.
-	ErrNotServer = errors.New("the node that answers is not a server")
+	ErrNotServer = errors.New("the node that answers is not a control node")
 	// ErrGeneration is returned by Admit for the losing side of a restore.
 	ErrGeneration = errors.New("the cluster was restored without this node")
 	// ErrControlNodeLeft is returned by Admit to a node that was restored under a new ID, while a control node of the

@@ -18,8 +18,8 @@ import (
 // certificate.
 
 var (
-	errNotConnected = errors.New("the node is behind a NAT and has no connection to this server")
-	errNoRelay      = errors.New("only servers relay")
+	errNotConnected = errors.New("the node is behind a NAT and has no connection to this control node")
+	errNoRelay      = errors.New("only control nodes relay")
 )
 
 // stream is a connection that tunnels another TLS connection.
@@ -36,12 +36,12 @@ func (s stream) Close() error {
 func (p *Port) dialThrough(ctx context.Context, server ipam.NodeID, t target, connected func()) (net.Conn, error) {
 	outer, err := p.openRelay(ctx, server, t.node)
 	if err != nil {
-		return nil, fmt.Errorf("dial through server %s: %s", server.Short(), err.Error())
+		return nil, fmt.Errorf("dial through control node %s: %s", server.Short(), err.Error())
 	}
 	connected()
 	c, err := p.handshake(ctx, stream{outer}, t)
 	if err != nil {
-		return nil, fmt.Errorf("dial through server %s: %w", server.Short(), err)
+		return nil, fmt.Errorf("dial through control node %s: %w", server.Short(), err)
 	}
 	return c, nil
 }

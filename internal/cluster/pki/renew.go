@@ -121,7 +121,7 @@ func (s *Store) sleepUntil(ctx context.Context, at time.Time) error {
 func (s *Store) complain(m *material, err error) {
 	if s.now().Before(m.leaf.NotBefore) {
 		s.log.Warn("certificate is not valid yet and was not renewed, will retry", "begins", m.leaf.NotBefore, "error", err,
-			"hint", "check the clocks of this node and the servers")
+			"hint", "check the clocks of this node and the control nodes")
 		return
 	}
 	left := m.leaf.NotAfter.Sub(s.now())
@@ -132,7 +132,7 @@ func (s *Store) complain(m *material, err error) {
 	}
 	if left < min(7*24*time.Hour, m.life()/4) {
 		s.log.Error("certificate is about to expire and cannot be renewed", "left", left.Round(time.Second), "until", m.leaf.NotAfter,
-			"error", err, "hint", "check the clock and that a server is reachable; once expired, the node has to join again with a token")
+			"error", err, "hint", "check the clock and that a control node is reachable; once expired, the node has to join again with a token")
 		return
 	}
 	s.log.Warn("certificate not renewed, will retry", "left", left.Round(time.Second), "error", err)

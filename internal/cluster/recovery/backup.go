@@ -34,7 +34,7 @@ func (a Admin) SaveBackup(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	if err := n.CutOff(); err != nil {
-		return api.Errorf(api.CodeConflict, "this node's state is out of date: %w", err).WithHint(backupCommand.On("a voting server").Quoted())
+		return api.Errorf(api.CodeConflict, "this node's state is out of date: %w", err).WithHint(backupCommand.On("a voting control node").Quoted())
 	}
 	f, err := takeBackup(ctx, n)
 	if err != nil {
@@ -168,7 +168,7 @@ func openBackup(f *backup.File) (_ *Backup, err error) {
 	}
 	b.Server, _ = b.state.Node(f.Node)
 	if b.Server.ID == "" || b.Server.Removed {
-		return nil, fmt.Errorf("the backup's server %s is not a member in the backup's state", f.Node.Short())
+		return nil, fmt.Errorf("the backup's control node %s is not a member in the backup's state", f.Node.Short())
 	}
 	return b, nil
 }

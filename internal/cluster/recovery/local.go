@@ -45,7 +45,7 @@ type Local struct {
 //   - Rejoining a recovered cluster.
 func Load(o membership.Options, host Host) (*Local, error) {
 	if err := installRestored(o.Config.DataDir); err != nil {
-		return nil, fmt.Errorf("install the restored server: %w", err)
+		return nil, fmt.Errorf("install the restored control node: %w", err)
 	}
 	self, err := membership.Load(o)
 	if err != nil {
@@ -56,7 +56,7 @@ func Load(o membership.Options, host Host) (*Local, error) {
 		return nil, err
 	}
 	if err := l.finishStepBack(); err != nil {
-		return nil, fmt.Errorf("resume following a server: %w", err)
+		return nil, fmt.Errorf("resume following a control node: %w", err)
 	}
 	if err := l.emptyForRejoin(); err != nil {
 		return nil, fmt.Errorf("rejoin the cluster: %w", err)

@@ -67,7 +67,7 @@ func (w *Watcher) stepBack(ctx context.Context, leader *peerapi.Client) error {
 	if err != nil {
 		return err
 	}
-	w.log.Warn("the leader cannot dial this node: the promotion is undone, and it follows a server again")
+	w.log.Warn("the leader cannot dial this node: the promotion is undone, and it follows a control node again")
 	w.member.StartAnew()
 	return nil
 }
@@ -112,14 +112,14 @@ func (w *Watcher) EnterRaft(ctx context.Context) error {
 	}
 	if now, _ := w.member.TLS.Identity(); !now.Raft || now.Role != pki.RoleServer {
 		return api.Errorf(api.CodeConflict, "the certificate of %s does not allow it to use Raft", w.id.Name).
-			WithHint("run it on a server: stellar raft promote " + w.id.Name)
+			WithHint("run it on a control node: stellar raft promote " + w.id.Name)
 	}
 	if w.member.Follows() {
 		if _, err := w.beginRejoin(promotedPrefix, s.Leader, s.LeaderAddress); err != nil {
 			return err
 		}
 	}
-	w.log.Info("this node was promoted to server and is joining Raft")
+	w.log.Info("this node was promoted to control node and is joining Raft")
 	w.member.AnnounceRestart("becoming a control node")
 	time.AfterFunc(restartDelay, w.member.StartAnew)
 	return nil

@@ -39,7 +39,7 @@ const claimMemory = 30 * time.Second
 
 // lateClaimHint tells the operator how to readmit a node that is missing from a restored backup. It is shown if the
 // node reconnects too late, when the cluster has stopped accepting unknown nodes.
-const lateClaimHint = "to readmit the node with its subnets, start another reclaim on a server: `stellar raft snapshot save FILE`, " +
+const lateClaimHint = "to readmit the node with its subnets, start another reclaim on a control node: `stellar raft snapshot save FILE`, " +
 	"then `stellar raft snapshot restore FILE`; otherwise empty its data directory and join again"
 
 // claimNote is a node's claim and its result.
@@ -104,7 +104,7 @@ func (rc *Reclaimer) takeClaim(ctx context.Context, c peerapi.Caller, claim peer
 		return out, nil
 	}
 	if err := rc.member.Fenced(); err != nil {
-		return out, api.Errorf(api.CodeConflict, "the contacted server is itself fenced: %w", err)
+		return out, api.Errorf(api.CodeConflict, "the contacted control node is itself fenced: %w", err)
 	}
 	err := rc.registerClaim(ctx, c, claim)
 	if api.CodeOf(err) == api.CodeNoLeader || api.CodeOf(err) == api.CodeUnknownOutcome {

@@ -49,8 +49,8 @@ func Recover(ctx context.Context, c config.Config, dryRun bool) (api.Recovery, e
 func canLead(self *membership.Self) error {
 	follows, err := raftstore.Follows(self.RaftDir())
 	if follows && err == nil {
-		return api.Errorf(api.CodeConflict, "node %s follows a server and has no Raft log to recover", self.Identity().Name).
-			WithHint("recover a voting server instead, and this node rejoins automatically; if no server is left, restore one " +
+		return api.Errorf(api.CodeConflict, "node %s follows a control node and has no Raft log to recover", self.Identity().Name).
+			WithHint("recover a voting control node instead, and this node rejoins automatically; if no control node is left, restore one " +
 				hint.AsRoot("stellar cluster restore FILE").On("a fresh machine").String())
 	}
 	if err != nil {

@@ -69,7 +69,7 @@ func TestRecoverRefusesAFollower(t *testing.T) {
 	refused := func(what string) {
 		t.Helper()
 		for _, dryRun := range []bool{true, false} {
-			if r, err := Recover(t.Context(), *n.Config(), dryRun); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), "follows a server") {
+			if r, err := Recover(t.Context(), *n.Config(), dryRun); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), "follows a control node") {
 				t.Errorf("%s: %+v, %v", what, r, err)
 			}
 		}

@@ -109,13 +109,13 @@ func (l *Local) checkRestorable(ctx context.Context, b *Backup) error {
 	used := l.self.HasCluster() || l.self.Lost() != nil || noJournal == nil
 	switch {
 	case l.self.IsRouter():
-		return api.Errorf(api.CodeConflict, "this machine is an infrastructure router and cannot be a server")
+		return api.Errorf(api.CodeConflict, "this machine is an infrastructure router and cannot be a control node")
 	case used && !same:
-		return api.Errorf(api.CodeConflict, "%s is in use by node %s%s; the backup is from server %s of cluster %s",
+		return api.Errorf(api.CodeConflict, "%s is in use by node %s%s; the backup is from control node %s of cluster %s",
 			l.self.Config().DataDir, l.self.Identity().Name, l.clusterSuffix(), b.Server.Name, b.Info.Cluster).
 			WithHint("restore on a fresh machine, or reset this one: " + hint.AsRoot("stellar agent reset").Quoted())
 	case l.self.HasCluster():
-		return api.Errorf(api.CodeConflict, "this machine already is server %s, and its store is intact", l.self.Identity().Name).
+		return api.Errorf(api.CodeConflict, "this machine already is control node %s, and its store is intact", l.self.Identity().Name).
 			WithHint("`stellar status` shows the progress of a restore; to undo changes made since the backup: stellar raft snapshot restore FILE")
 	}
 	left, err := l.host.Leftovers(ctx)
@@ -224,7 +224,7 @@ func generationAbove(floor uint64, generation *uint64) raftstore.Merge {
 
 func (l *Local) restoreWarnings(b *Backup, id membership.Identity) (out []string) {
 	if name := l.self.Config().NodeName; name != "" && name != b.Server.Name {
-		out = append(out, fmt.Sprintf("the configured node name %s is ignored: the server keeps its name, %s", name, b.Server.Name))
+		out = append(out, fmt.Sprintf("the configured node name %s is ignored: the control node keeps its name, %s", name, b.Server.Name))
 	}
 	var clients []string
 	for c, lease := range b.state.Clients() {

@@ -94,7 +94,7 @@ func (f *Feed) WatchSubnets(ctx context.Context, c peerapi.Caller, send func(pee
 	for first := true; ; first = false {
 		changed := f.next()
 		if !f.Replica.Current() {
-			return api.Errorf(api.CodeNoLeader, "the state of server %s may be stale", f.Server)
+			return api.Errorf(api.CodeNoLeader, "the state of control node %s may be stale", f.Server)
 		}
 		var now peerapi.Subnets
 		f.Replica.View(func(s *ipam.State) { now = subnetsOf(s) })

@@ -90,7 +90,7 @@ func (r *Router) watch(ctx context.Context, s peerapi.MemberInfo) {
 	r.server, r.err = "", err
 	r.mu.Unlock()
 	if was != "" {
-		r.log.Warn("lost the subnet feed from a server: keeping the routes and trying other servers", "server", was, "err", err)
+		r.log.Warn("lost the subnet feed from a control node: keeping the routes and trying other control nodes", "server", was, "err", err)
 	}
 }
 
@@ -105,7 +105,7 @@ func (r *Router) heard(server string, now peerapi.Subnets) {
 	r.mu.Unlock()
 	r.changed()
 	if serverChanged {
-		r.log.Info("receiving subnets from a server", "server", server, "subnets", len(now.Subnets))
+		r.log.Info("receiving subnets from a control node", "server", server, "subnets", len(now.Subnets))
 	}
 	if err := atomicfile.WriteJSON(r.self.RouterPath(), now); err != nil {
 		r.log.Warn("cannot save the subnets", "err", err)
@@ -145,7 +145,7 @@ func (r *Router) renew(ctx context.Context, csr []byte) ([]byte, error) {
 		}
 		return membership.RenewByProof(ctx, r.tls, addresses, csr)
 	}
-	err := errors.New("no server is known")
+	err := errors.New("no control node is known")
 	for _, s := range r.shuffledServers() {
 		var chain [][]byte
 		if chain, err = r.dial(s).RenewCertificate(ctx, csr); err == nil {
@@ -163,10 +163,10 @@ func (r *Router) Report(add membership.AddCheck) {
 	switch {
 	case server != "":
 		add(api.CheckLeader, api.OK, "")
-		add(cause.CheckServers, api.OK, fmt.Sprintf("server %s has sent %s", server, plural.Count(known, "subnet")))
+		add(cause.CheckServers, api.OK, fmt.Sprintf("control node %s has sent %s", server, plural.Count(known, "subnet")))
 	default:
-		why := cmp.Or(err, errors.New("connecting to the servers"))
-		add(api.CheckLeader, api.Warn, fmt.Sprintf("no updates from any server; using the %d known subnets: %v", known, why))
+		why := cmp.Or(err, errors.New("connecting to the control nodes"))
+		add(api.CheckLeader, api.Warn, fmt.Sprintf("no updates from any control node; using the %d known subnets: %v", known, why))
 	}
 	r.self.CheckCertificate(add)
 }

@@ -67,7 +67,7 @@ func (s SilentPeer) verdict() verdict {
 	case s.BehindNAT && s.Alive:
 		return broken(cause.AgentDown, cause.FixPeerAgent(s.Name),
 			"the machine of node %s answers through the tunnel, but its agent does not: the agent is stopped, "+
-				"or a firewall keeps it from the servers' port; its containers keep their networks", s.Name).asWarning()
+				"or a firewall keeps it from the control nodes' port; its containers keep their networks", s.Name).asWarning()
 	}
 	return s.agentDown()
 }

@@ -118,7 +118,7 @@ func leaveUnused(ctx context.Context, env *engine.Env, cl *client.Client, own ap
 	}
 	for _, n := range before {
 		if _, exists := NetworkNamed(after, n.Name); !exists && n.Exit != "" {
-			env.Warn("the exit %s stays for a new network called %s; to remove it, on a server: stellar network set %[2]s --exit none", n.Exit, n.Name)
+			env.Warn("the exit %s stays for a new network called %s; to remove it, on a control node: stellar network set %[2]s --exit none", n.Exit, n.Name)
 		}
 	}
 	for _, g := range grants {

@@ -92,6 +92,6 @@ func (c *Cluster) WarnOfLostExits(networks []Network, existing []api.Network, di
 		s.Networks = append(s.Networks, n.Source)
 	}
 	for _, exit := range s.LostExits(c.Local.all, existing) {
-		c.Env.Warn("%s; %s", exit.Message(), exit.Fix("a server"))
+		c.Env.Warn("%s; %s", exit.Message(), exit.Fix("a control node"))
 	}
 }

@@ -70,7 +70,7 @@ func (c *Cluster) keepConfigured(ctx context.Context, cl *client.Client, existin
 		}
 		note := "Network " + n.Name + " stays, with its " + strings.Join(settings, ", ") + "."
 		if !c.mayBeInUse(ctx, cl, n) {
-			note += " To delete it, type `stellar network rm " + n.Name + "` on a server."
+			note += " To delete it, type `stellar network rm " + n.Name + "` on a control node."
 		}
 		c.Env.Say("%s", note)
 	}

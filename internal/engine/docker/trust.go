@@ -37,7 +37,7 @@ func (c *Compose) warnOfTrustedRanges(j *joining) {
 	for _, spec := range j.specs {
 		command := proxyRangeCommand(spec, c.inStellar)
 		if affected[spec.Name] && spec.External && command != "" && operatorMayCreate(j.networks, spec.Network) {
-			c.env.Say("To keep the shared network %s within 172.16.0.0/12, first type this on a server: %s", spec.Name, command)
+			c.env.Say("To keep the shared network %s within 172.16.0.0/12, first type this on a control node: %s", spec.Name, command)
 			return
 		}
 	}

@@ -21,7 +21,7 @@ func hasRouter(s *ipam.State) bool {
 }
 
 func openToLANNotice(network string) string {
-	return fmt.Sprintf("a LAN device with a route can reach unpublished ports in network %s, which are closed on a Docker host without Stellar; to close them, on a server: %s",
+	return fmt.Sprintf("a LAN device with a route can reach unpublished ports in network %s, which are closed on a Docker host without Stellar; to close them, on a control node: %s",
 		network, setCommand(network, ipam.AllowNone))
 }
 
@@ -53,7 +53,7 @@ func (n Network) exposureNotice() string {
 	case listsPrivate(n.AllowFrom):
 		return openToLANNotice(n.Name)
 	}
-	return fmt.Sprintf("the Stellar network %s has --allow-from %s, so those sources reach the containers' unpublished ports, even from other Docker networks; to close them, on a server: %s",
+	return fmt.Sprintf("the Stellar network %s has --allow-from %s, so those sources reach the containers' unpublished ports, even from other Docker networks; to close them, on a control node: %s",
 		n.Name, cmp.Or(n.AllowFrom, ipam.AllowAny), setCommand(n.Name, ipam.AllowNone))
 }
 

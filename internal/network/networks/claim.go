@@ -65,7 +65,7 @@ func (m *Manager) claim(ctx context.Context, n Network) (err error) {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("the network is full and cannot grow, because %w; on a server, add a free prefix: stellar network set %s --add-subnet PREFIX", err, n.Name)
+		return fmt.Errorf("the network is full and cannot grow, because %w; on a control node, add a free prefix: stellar network set %s --add-subnet PREFIX", err, n.Name)
 	}
 	if c == nil {
 		return nil

@@ -106,7 +106,7 @@ func refuseUnusable(n Network) error {
 	case !n.admits(dockerstate.Namespace):
 		namespaces := append(strings.Fields(n.Access.Namespaces), dockerstate.Namespace)
 		return api.Errorf(api.CodeDenied, "the Stellar network %s is closed to Docker's containerd namespace", n.Name).
-			WithHint("on a server, type `stellar network set " + n.Name + " --allow-namespace " + strings.Join(namespaces, ",") + "`")
+			WithHint("on a control node, type `stellar network set " + n.Name + " --allow-namespace " + strings.Join(namespaces, ",") + "`")
 	case n.Project.Fixed && !n.Subnet.Prefix.IsValid():
 		return api.Errorf(api.CodeConflict, "the Stellar network %s has a fixed subnet, which belongs to another machine", n.Name).WithHint(inspect)
 	case n.lacksSubnet():
@@ -140,9 +140,9 @@ func refuseCrowded(c dockernet.Candidate, n Network, owners []ipam.Owner) error 
 	}
 	switch {
 	case n.Name == "":
-		return refusal.WithHint(fmt.Sprintf("on a server, first type `stellar network create %s --subnet-prefix %d --allow-from none --internal=%t`", c.Network, bits, c.Internal))
+		return refusal.WithHint(fmt.Sprintf("on a control node, first type `stellar network create %s --subnet-prefix %d --allow-from none --internal=%t`", c.Network, bits, c.Internal))
 	case n.Project.Name != "" || n.First(): // The subnets of these networks cannot be resized.
 		return refusal.WithHint("move some of the containers to another Docker network")
 	}
-	return refusal.WithHint(fmt.Sprintf("on a server, first type `stellar network set %s --subnet-prefix %d`", c.Network, bits))
+	return refusal.WithHint(fmt.Sprintf("on a control node, first type `stellar network set %s --subnet-prefix %d`", c.Network, bits))
 }

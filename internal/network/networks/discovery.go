@@ -17,7 +17,7 @@ import (
 
 func endedDiscoveryCheck(network string) api.Check {
 	problem := fmt.Sprintf("discovery of network %s ended when the network was deleted, so proxies get no updates", network)
-	fix := fmt.Sprintf("on a server, type `stellar network set %s --discovery`, or `stellar network set %[1]s --discovery=false` to leave it off", network)
+	fix := fmt.Sprintf("on a control node, type `stellar network set %s --discovery`, or `stellar network set %[1]s --discovery=false` to leave it off", network)
 	return api.Check{Name: cause.Discovery, State: api.Warn, Reason: problem}.WithFix(fix)
 }
 

@@ -144,7 +144,7 @@ func (p *Parts) keptExitNotices(networks ...string) (notices []string) {
 	p.View(func(s *ipam.State) {
 		for _, name := range networks {
 			if node := s.Exit(name); node != "" {
-				notices = append(notices, fmt.Sprintf("network %s reaches the internet only through node %s; to end that, on a server: %s", name, node, exitCommand(name, "none")))
+				notices = append(notices, fmt.Sprintf("network %s reaches the internet only through node %s; to end that, on a control node: %s", name, node, exitCommand(name, "none")))
 			}
 		}
 	})

@@ -160,7 +160,7 @@ func (p *Parts) prepareUp(ctx context.Context, c ipam.UpProject, plan Plan, chan
 		}
 		c.Outside = true
 		if self.Role == ipam.RoleNode {
-			return c, api.Errorf(api.CodeDenied, "network %s: subnet %s is outside the cluster's range %s, and only a server may create such a network", want.Name, want.Subnet, clusterRange).
+			return c, api.Errorf(api.CodeDenied, "network %s: subnet %s is outside the cluster's range %s, and only a control node may create such a network", want.Name, want.Subnet, clusterRange).
 				WithHint("choose a subnet inside the range, leave `ipam` out of the compose file, or run the project on a node that `stellar node ls` shows as leader or server")
 		}
 	}

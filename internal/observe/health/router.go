@@ -25,7 +25,7 @@ func (r *Router) status(add addCheck) {
 	if r.Told() {
 		add(api.CheckReady, api.OK, "")
 	} else {
-		add(api.CheckReady, api.Warn, "no server has sent the subnets since the agent started")
+		add(api.CheckReady, api.Warn, "no control node has sent the subnets since the agent started")
 	}
 	r.Report(add)
 	if off := notForwarding(r.Routes.Status(), os.DirFS("/proc/sys/net/ipv4/conf")); len(off) > 0 {

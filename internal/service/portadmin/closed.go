@@ -162,7 +162,7 @@ func (c cluster) typeOnServer(listener, command string) string {
 		}
 	}
 	if server == "" { // The replica is empty until a leader answers.
-		return "type " + hint.Run(command).On("a server").Quoted()
+		return "type " + hint.Run(command).On("a control node").Quoted()
 	}
 	return "type " + hint.Run(command).On("node "+server).Quoted()
 }

@@ -154,8 +154,8 @@ func (s *scan) disclosed(port api.PublicPort, listener host) []api.PublicPort {
 		return nil
 	}
 	port.Proxy = nil
-	s.gaps = appendOnce(s.gaps, newGap(s.backend.Name, cause.PortForward, "on a server: stellar port ls --public",
-		"node %s has no known public address, so only a server may list the host names behind its port %s", port.Node, port.Listen()))
+	s.gaps = appendOnce(s.gaps, newGap(s.backend.Name, cause.PortForward, "on a control node: stellar port ls --public",
+		"node %s has no known public address, so only a control node may list the host names behind its port %s", port.Node, port.Listen()))
 	return []api.PublicPort{port}
 }
 
