@@ -14,7 +14,7 @@ const OverrideVerb = "override"
 
 // OwnFlagsHelp describes the flags that Stellar adds with both engines.
 const OwnFlagsHelp = "      --join      up, create, run: join a project of another machine; needed once\n" +
-	"      --engine    docker or nerdctl (default: $STELLAR_ENGINE, or the one that has the project)\n" +
+	"      --engine    docker or nerdctl (default: the one that has the project, else $STELLAR_ENGINE)\n" +
 	"  -y, --yes       before COMMAND: answer yes to Stellar's questions, as a script must\n"
 
 // YesFlag is the FlagTable entry of Stellar's --yes. An engine lists it only among the flags before the verb, because
