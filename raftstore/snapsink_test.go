@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -71,4 +72,49 @@ func writeSnapshot(cfg Config, store *snapshotStore, size int64) error {
 		}
 	}
 	return sink.Close()
+}
+
+// TestInterruptedSnapshotRemoval opens a store whose process died while the library removed its third snapshot. That
+// snapshot is no damage, unlike a newer one that lacks the same file.
+func TestInterruptedSnapshotRemoval(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		snapshot, keptFile string
+		isDamaged          bool
+	}{
+		"old without state":    {"1-1-1", "meta.json", false},
+		"old without metadata": {"1-1-1", snapshotStateFile, false},
+		"new without metadata": {"1-51-1", snapshotStateFile, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := testConfig(t.TempDir()).withDefaults()
+			mustInit(t, cfg)
+			dir := filepath.Join(cfg.Dir, snapshotDir, tt.snapshot)
+			f, err := openStopped(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range snapshots {
+				err = errors.Join(err, writeSnapshot(cfg, f.snapshots, 64))
+				time.Sleep(2 * time.Millisecond) // The library names a snapshot after the millisecond.
+			}
+			const metadata = `{"Version":1,"ID":"1-1-1","Index":1,"Term":1}`
+			err = errors.Join(err, f.bolt.Close(), os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, tt.keptFile), []byte(metadata), 0o600))
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			if f, err = openStopped(cfg); err != nil {
+				t.Fatal(err)
+			}
+			if err := f.bolt.Close(); err != nil {
+				t.Error(err)
+			}
+			isSetAside := !isMissing(filepath.Join(cfg.Dir, damagedDir, tt.snapshot))
+			if isSetAside != tt.isDamaged || !isMissing(dir) {
+				t.Errorf("set aside: %t, want %t; still among the snapshots: %t", isSetAside, tt.isDamaged, !isMissing(dir))
+			}
+		})
+	}
 }
