@@ -127,6 +127,9 @@ func openOld(cfg Config, f files, dir string) error {
 // damaged snapshot does not matter when an older one and the log, or the log alone,
 // hold all of it: it is set aside.
 func verifyFiles(cfg Config, f files, dir string, id identity) error {
+	if err := f.snapshots.finishRemoval(); err != nil {
+		return err
+	}
 	base, damaged, err := f.snapshots.examine(dir)
 	if err != nil {
 		return err

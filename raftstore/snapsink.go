@@ -11,8 +11,8 @@ import (
 	"stellar.io/stellar/internal/base/failpoint"
 )
 
-// snapshotStateFile is the library's name for the file that holds a snapshot's state.
-const snapshotStateFile = "state.bin"
+// These are the library's names for the files that hold a snapshot's state and its metadata.
+const snapshotStateFile, snapshotMetaFile = "state.bin", "meta.json"
 
 // snapshotSink is a snapshot in progress that gives its space back if it fails. After a failed write, the library's
 // sink may keep its directory, and always keeps its state file open. So removing that file would free no space.

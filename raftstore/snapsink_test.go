@@ -82,7 +82,7 @@ func TestInterruptedSnapshotRemoval(t *testing.T) {
 		snapshot, keptFile string
 		isDamaged          bool
 	}{
-		"old without state":    {"1-1-1", "meta.json", false},
+		"old without state":    {"1-1-1", snapshotMetaFile, false},
 		"old without metadata": {"1-1-1", snapshotStateFile, false},
 		"new without metadata": {"1-51-1", snapshotStateFile, true},
 	} {

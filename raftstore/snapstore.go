@@ -163,6 +163,27 @@ func readHead(b *bufio.Reader, meta *raft.SnapshotMeta) (int64, error) {
 	return int64(len(head)), nil
 }
 
+// finishRemoval deletes the snapshots that are older than those the library keeps, and that lack a file. The library removes
+// a snapshot file by file, so a crash can leave a part of one.
+func (s *snapshotStore) finishRemoval() error {
+	kept, err := s.List()
+	if err != nil || len(kept) < snapshots {
+		return err
+	}
+	list, err := os.ReadDir(s.dir)
+	for _, e := range list {
+		var term, index uint64
+		_, nameErr := fmt.Sscanf(e.Name(), "%d-%d-", &term, &index)
+		isSuperseded := nameErr == nil && index < kept[len(kept)-1].Index
+		dir := filepath.Join(s.dir, e.Name())
+		lacksFile := isMissing(filepath.Join(dir, snapshotStateFile)) || isMissing(filepath.Join(dir, snapshotMetaFile))
+		if isSuperseded && lacksFile {
+			err = errors.Join(err, os.RemoveAll(dir))
+		}
+	}
+	return err
+}
+
 // examine reads all snapshots in dir, also those that the library would remove next. It
 // returns the index of the newest that is whole, 0 if none is, and the names of those
 // that are not.
