@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -110,6 +112,25 @@ func TestUnreachableNetwork(t *testing.T) {
 		host.Run(t, "ip", "route", "del", "unreachable", "172.16.0.0/12", "proto", "147")
 		eventually(t, "route is back", hasIt)
 		eventually(t, "repair is told", func() bool { return repairs() == i+1 })
+	}
+}
+
+// TestRoutesAreNeverIncomplete asks for the routes before the first round. `route export` would take a missing route for
+// one that it must delete from the router.
+func TestRoutesAreNeverIncomplete(t *testing.T) {
+	t.Parallel()
+	m := New(Config{Namespace: testx.NewLAN(t, 1).Hosts[0].FD, Wants: func() Wants { return wants }})
+	admin := Admin{Ready: func() (*Manager, error) { return m, nil }}
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	if got, err := admin.Routes(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("before the first round: got %v, %v", got, err)
+	}
+
+	m = start(t, testx.NewLAN(t, 1).Hosts[0], func() Wants { return wants }).Manager
+	got, err := admin.Routes(t.Context())
+	if err != nil || !slices.ContainsFunc(got, func(r api.Route) bool { return r.Dev == "unreachable" }) {
+		t.Errorf("right after the start: got %v, %v; want the route for the whole range", got, err)
 	}
 }
 
