@@ -140,6 +140,8 @@ const dropInvalidTable = "table inet strict { chain forward { type filter hook f
 // configureHost is what a node's own start-up does before the agent: links and firewall.
 func (c *scenarioCluster) configureHost(w *scenario.World, node int) {
 	c.connect(w, node)
+	// Docker enables forwarding a moment before it restricts it. The host would send a neighbor's probes to the internet then.
+	c.loadFirewall(node)
 	m := c.nodes[node]
 	if m.neighbor != nil {
 		m.host.Run(c.t, "sh", "-ec", fmt.Sprintf("ip link add eth1 type veth peer name eth0 netns %s; ip address add %s/24 dev eth1; ip link set eth1 up", m.neighbor.Name, secondAddress(node)))
@@ -147,7 +149,6 @@ func (c *scenarioCluster) configureHost(w *scenario.World, node int) {
 		m.host.Run(c.t, "ip", "address", "add", secondAddressIPv6(node)+"/64", "dev", "eth1", "nodad")
 		m.neighbor.Run(c.t, "sh", "-ec", fmt.Sprintf("ip address add fd07:%d::2/64 dev eth0 nodad; ip route add %s via %s", node, scenarioPrefix, secondAddressIPv6(node)))
 	}
-	c.loadFirewall(node)
 }
 
 func secondAddress(node int) string { return fmt.Sprintf("10.7.%d.1", node) }
