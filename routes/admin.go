@@ -13,9 +13,12 @@ import (
 // server.RouteAdmin, and Routes of server.Cluster.
 type Admin struct{ Ready func() (*Manager, error) }
 
-// Routes returns those of the last look.
-func (a Admin) Routes(context.Context) ([]api.Route, error) {
+// Routes returns the routes as the last round has found them. Right after the start, it waits for the first round.
+func (a Admin) Routes(ctx context.Context) ([]api.Route, error) {
 	m, err := a.Ready()
+	if err == nil && !m.hasStatus.Load() {
+		_, err = m.Sync(ctx, true)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netns"
@@ -55,6 +56,7 @@ type Manager struct {
 	view  view
 	// auditInterval is auditEvery, except in tests.
 	auditInterval time.Duration
+	hasStatus     atomic.Bool // a round has set last
 
 	mu         sync.Mutex // guards what follows
 	last       []Status
@@ -227,6 +229,7 @@ func (m *Manager) publish(status []Status, conditions []Condition) (oldCondition
 	defer m.mu.Unlock()
 	oldConditions = m.conditions
 	m.last, m.conditions = status, conditions
+	m.hasStatus.Store(true)
 	return oldConditions
 }
 
