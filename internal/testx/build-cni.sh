@@ -14,8 +14,8 @@ echo "building the CNI plugins $plugins in $dir"
 # Outside the checkout: its go.mod has no say here.
 cd /
 module=github.com/containernetworking/plugins/plugins
-GOBIN=$dir GOFLAGS= CGO_ENABLED=0 go install -trimpath -ldflags '-s -w' \
+GOBIN=$dir GOFLAGS= CGO_ENABLED=0 go install -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' \
 	"$module/main/bridge@v$plugins" "$module/main/ptp@v$plugins" "$module/ipam/host-local@v$plugins" \
 	"$module/meta/portmap@v$plugins" "$module/meta/firewall@v$plugins"
-GOBIN=$dir GOFLAGS= CGO_ENABLED=0 go install -trimpath -ldflags '-s -w' "github.com/containernetworking/cni/cnitool@v$cni"
+GOBIN=$dir GOFLAGS= CGO_ENABLED=0 go install -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' "github.com/containernetworking/cni/cnitool@v$cni"
 echo "$want" >"$dir/.version"

@@ -22,5 +22,5 @@ chmod -R u+w "$source"
 cd "$source"
 tests=github.com/containerd/nerdctl/mod/tigron
 GOFLAGS= go mod edit -dropreplace "$tests" -droprequire "$tests"
-GOFLAGS=-mod=mod CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X $module/pkg/version.Version=$version" -o "$dir/nerdctl" ./cmd/nerdctl
+GOFLAGS=-mod=mod CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -buildvcs=false -ldflags "-s -w -X $module/pkg/version.Version=$version" -o "$dir/nerdctl" ./cmd/nerdctl
 echo "$version" >"$dir/.version"
