@@ -89,9 +89,12 @@ install: build ## Install the package's files without a package, and start the a
 uninstall: ## Stop the agent and remove what `make install` installed; PURGE=1: also networks, data and configuration
 	@DESTDIR='$(DESTDIR)' ./packaging/setup uninstall $(if $(filter-out 0,$(PURGE)),--purge)
 
+# Each of these tests compiles everything anew, so `make test-release` leaves them out.
+REBUILD_TESTS := TestReproducible TestDist
+
 .PHONY: reproducible
-reproducible: ## Build programs and package twice, in two places, and compare
-	$(GO) test $(RELEASE_TAGS) -count 1 -v -run '^TestReproducible$$' ./packaging
+reproducible: ## Build programs and package twice, in two places, and compare; also check `make dist` for both architectures
+	$(GO) test $(RELEASE_TAGS) -count 1 -v -timeout 1h -run '$(call pattern_of,$(REBUILD_TESTS))' ./packaging
 
 # Where the Go vulnerability database is: file:///DIR for a copy.
 VULNDB ?= https://vuln.go.dev
@@ -247,9 +250,8 @@ TEST_RELEASE = CI=true ./packaging/gotest.sh testname $(RELEASE_TAGS) -count 1 -
 .PHONY: release-nodes release-packages release-containerd-2
 release-nodes:
 	@$(TEST_RELEASE) $(call select,$(filter integration/%,$(RELEASE_FILES)))
-# TestReproducible compiles everything without a cache, and has a target of its own.
 release-packages:
-	@$(TEST_RELEASE) -skip '^TestReproducible$$' $(call select,$(filter-out integration/%,$(RELEASE_FILES)))
+	@$(TEST_RELEASE) -skip '$(call pattern_of,$(REBUILD_TESTS))' $(call select,$(filter-out integration/%,$(RELEASE_FILES)))
 release-containerd-2:
 	@STELLAR_TEST_CONTAINERD=2 $(TEST_RELEASE) $(call select,$(VERSIONED_FILES),$(CONTAINERD_TESTS))
 
