@@ -109,7 +109,7 @@ func (f *fakeFiles) has(pid int) bool {
 func TestNameFiles(t *testing.T) {
 	t.Parallel()
 	withAgent(t, func(b *bed) {
-		f, h := &fakeFiles{outside: map[int]bool{}}, &heldUntil{deadline: map[events.Key]time.Time{}, inTime: map[events.Key]bool{}}
+		f, h := &fakeFiles{outside: map[int]bool{}}, newHeldUntil()
 		b.a.cfg.NameFiles, b.a.cfg.Hold = f, h
 		x := b.running("plain", networked)
 		b.want(x, StateAttached)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"stellar.io/stellar/agent/labels"
@@ -69,6 +70,33 @@ func TestFinishedContainersGiveWay(t *testing.T) {
 		b.list()
 		b.wait(time.Minute)
 		b.wantLeases(4) // no finished container takes the free address
+	})
+}
+
+// TestQuickJobsFillSubnet starts a job while all other jobs have finished too recently to give up their addresses. The
+// job's program must wait for an address, even though that takes longer than the hold's usual deadline.
+func TestQuickJobsFillSubnet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHeldUntil()
+		b := newBed(t, smallSubnet)
+		b.hold = h
+		b.start()
+		b.list()
+		for i := range 5 {
+			x := b.c.create(key(fmt.Sprint("job", i)), networked)
+			b.startAgain(x)
+			b.want(x, StateAttached)
+			b.c.exit(x)
+		}
+		last := b.c.create(key("last"), networked)
+		b.wait(10 * time.Millisecond)
+		b.c.task(last)
+		b.wait(minFinished)
+		if e := b.want(last, StateAttached); e.Grade != GradeHeld {
+			t.Errorf("the last job has the grade %q, want %q", e.Grade, GradeHeld)
+		}
+		b.halt()
+		b.verify()
 	})
 }
 

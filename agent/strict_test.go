@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"errors"
 	"strings"
 	"sync"
@@ -97,17 +96,23 @@ func TestStrictKillNeedsALook(t *testing.T) {
 
 // heldUntil is a hold that knows when it lets go by itself, and what was released before.
 type heldUntil struct {
-	mu       sync.Mutex // guards both
-	deadline map[events.Key]time.Time
+	mu       sync.Mutex // guards the maps
+	armed    map[events.Key]time.Time
+	deadline map[events.Key]time.Duration
 	inTime   map[events.Key]bool
+}
+
+func newHeldUntil() *heldUntil {
+	return &heldUntil{armed: map[events.Key]time.Time{}, deadline: map[events.Key]time.Duration{}, inTime: map[events.Key]bool{}}
 }
 
 func (h *heldUntil) Arm(k events.Key, d time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if _, armed := h.deadline[k]; !armed {
-		h.deadline[k] = time.Now().Add(cmp.Or(d, 2*time.Second))
+	if _, armed := h.armed[k]; !armed {
+		h.armed[k] = time.Now()
 	}
+	h.deadline[k] = max(h.deadline[k], d, 2*time.Second)
 }
 
 func (h *heldUntil) Disarm(events.Key)                 {}
@@ -116,7 +121,7 @@ func (h *heldUntil) Second(events.Key, int, time.Time) {}
 func (h *heldUntil) Release(k events.Key, _ int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.inTime[k] = h.inTime[k] || time.Now().Before(h.deadline[k])
+	h.inTime[k] = h.inTime[k] || time.Since(h.armed[k]) < h.deadline[k]
 	return h.inTime[k]
 }
 
@@ -125,7 +130,7 @@ func (h *heldUntil) Release(k events.Key, _ int) bool {
 func TestStrictSlowKernel(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := &heldUntil{deadline: map[events.Key]time.Time{}, inTime: map[events.Key]bool{}}
+		h := newHeldUntil()
 		b := newBed(t, bedSubnet)
 		b.hold = h
 		b.start()

@@ -1,73 +1,89 @@
 package netsetup
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
-
-	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestStaleFlows checks each event after which a detached address must have no connections, and that other containers
+// endings are the ways in which an endpoint ends. In neither of them is the lease released.
+var endings = map[string]func(b *bed, c *container){
+	"detached": func(b *bed, c *container) {
+		if err := b.n.Detach(b.t.Context(), c.spec.Owner); err != nil {
+			b.t.Fatal(err)
+		}
+	},
+	"lost with its namespace": func(b *bed, c *container) {
+		c.kill()
+		if err := c.ns.Close(); err != nil {
+			b.t.Fatal(err)
+		}
+		wait.Until(b.t, "the link disappears", func() error {
+			return errors.Join(b.n.links.repairAll(b.t.Context()), b.lostOnly(c.spec.Owner))
+		})
+	},
+}
+
+// TestStaleFlows checks each event after which an ended endpoint must have no connections, and that other containers
 // keep theirs.
 func TestStaleFlows(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "conntrack")
-	for name, after := range map[string]func(b *bed, detached, other *container){
-		"the address is attached again": func(b *bed, detached, _ *container) { b.attach(detached.spec.Addr.String()) },
-		"the address is bound again":    func(b *bed, detached, _ *container) { b.n.FlushIfStale(detached.spec.Addr) },
-		"a port is published": func(b *bed, _, other *container) {
-			port := publish.Port{Protocol: unix.IPPROTO_TCP, HostPort: 8080, Container: 80}
-			if err := b.n.Publish(b.t.Context(), other.spec.Owner, other.spec.Addr, []publish.Port{port}); err != nil {
+	events := map[string]func(b *bed, ended, other *container){
+		"another owner takes the address": func(b *bed, ended, _ *container) {
+			next := b.container(ended.spec.Addr.String())
+			next.spec.Owner = owner("next")
+			if _, _, err := b.n.Attach(b.t.Context(), next.spec); err != nil {
 				b.t.Fatal(err)
 			}
 		},
-		"Run flushes periodically": func(b *bed, detached, _ *container) {
+		"another address takes the port": func(b *bed, _, other *container) { b.publish(other, udp(51820, 51820)) },
+		"Run flushes": func(b *bed, ended, _ *container) {
 			b.run()
-			wait.Until(b.t, "the connections are deleted", func() error { return b.expectFlows(detached, false) })
+			wait.Until(b.t, "the connections are deleted", func() error { return b.expectFlows(ended, false) })
 		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			inModes(t, func(t *testing.T, mode func(*Config)) {
+	}
+	for ending, end := range endings {
+		for event, happen := range events {
+			t.Run(ending+"/"+event, func(t *testing.T) {
 				t.Parallel()
-				b := newBed(t, mode).ensure()
-				detached, other := b.attachWithFlows("172.16.0.2"), b.attachWithFlows("172.16.0.3")
-				if err := b.n.Detach(t.Context(), detached.spec.Owner); err != nil {
-					t.Fatal(err)
-				}
-				after(b, detached, other)
-				b.mustHaveFlows(detached, false)
-				b.mustHaveFlows(other, true)
+				inModes(t, func(t *testing.T, mode func(*Config)) {
+					t.Parallel()
+					b := newBed(t, mode).ensure()
+					ended, other := b.attachWithFlows("172.16.0.2"), b.attachWithFlows("172.16.0.3")
+					b.publish(ended, udp(51820, 51820))
+					end(b, ended)
+					b.publish(ended)
+					happen(b, ended, other)
+					b.mustHaveFlows(ended, false)
+					b.mustHaveFlows(other, true)
+				})
 			})
-		})
+		}
 	}
 }
 
-// TestStaleFlowsAfterLoss checks an address whose namespace has died and taken the link along, so that Detach finds nothing.
-func TestStaleFlowsAfterLoss(t *testing.T) {
+// TestStartWithoutFlush checks that a start reads no conntrack table unless it takes over another owner's address or port.
+func TestStartWithoutFlush(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "conntrack")
-	inModes(t, func(t *testing.T, mode func(*Config)) {
-		b := newBed(t, mode).ensure()
-		b.run()
-		c := b.attachWithFlows("172.16.0.2")
-		c.kill()
-		if err := c.ns.Close(); err != nil {
-			t.Fatal(err)
-		}
-		wait.Until(t, "the link disappears", func() error { return b.lostOnly(c.spec.Owner) })
-		if err := b.n.Detach(t.Context(), c.spec.Owner); err != nil {
-			t.Fatal(err)
-		}
-		b.n.MarkStale(c.spec.Addr)
-		b.n.FlushIfStale(c.spec.Addr)
-		b.mustHaveFlows(c, false)
-	})
+	b := newBed(t).ensure()
+	ended := b.attachWithFlows("172.16.0.2")
+	b.publish(ended, udp(51820, 51820))
+	b.publish(ended)
+	endings["detached"](b, ended)
+
+	b.publish(b.attach("172.16.0.3"), tcp(51820, 80), udp(51821, 80))
+	b.mustHaveFlows(ended, true)
+
+	b.publish(b.attach("172.16.0.2"), udp(51820, 51820)) // The same owner starts again.
+	b.run()()
+	b.mustHaveFlows(ended, true)
 }
 
 // TestStaleFlowsSparesEndpoint checks that a flush leaves an attached address alone. A journal that was restored from an
@@ -80,6 +96,14 @@ func TestStaleFlowsSparesEndpoint(t *testing.T) {
 	b.n.MarkStale(c.spec.Addr)
 	b.n.FlushIfStale(c.spec.Addr)
 	b.mustHaveFlows(c, true)
+}
+
+// publish makes these ports the only ones that lead to the container.
+func (b *bed) publish(c *container, ports ...publish.Port) {
+	b.t.Helper()
+	if err := b.n.Publish(b.t.Context(), c.spec.Owner, c.spec.Addr, ports); err != nil {
+		b.t.Fatal(err)
+	}
 }
 
 // attachWithFlows attaches a container that has tracked connections.

@@ -44,6 +44,28 @@ func TestHooksSurviveCrash(t *testing.T) {
 	})
 }
 
+// TestHooksWithoutLeader checks that a released address is reported before its next bind, whatever became of the first bind's proposal.
+func TestHooksWithoutLeader(t *testing.T) {
+	for _, f := range []fault{noLeader, lost, replyLost, late} {
+		t.Run(f.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t, newFakeStore(t, 24))
+				var calls []string
+				n.onCool = func(netip.Addr) { calls = append(calls, "unused") }
+				n.onBind = func(netip.Addr) { calls = append(calls, "bind") }
+				n.restart()
+				n.store.setFault(always(f))
+				a := n.mustBind("first", "").Addr.String()
+				n.mustRelease("first")
+				n.mustBind("second", a)
+				if diff := cmp.Diff([]string{"bind", "unused", "bind"}, calls); diff != "" {
+					t.Errorf("calls (-want +got):\n%s", diff)
+				}
+			})
+		})
+	}
+}
+
 // TestBurstSharesCommits checks that the releases of a burst share their commits, and that a later release is prompt again.
 func TestBurstSharesCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
