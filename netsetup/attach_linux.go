@@ -44,8 +44,7 @@ type endpointLinks struct {
 	fast    *fastPath
 
 	remove   *batcher[int] // deletes host ends by index
-	stale    staleAddrs
-	watching atomic.Bool // Run receives link notifications
+	watching atomic.Bool   // Run receives link notifications
 }
 
 // want returns the kernel state that an endpoint must have now.
@@ -89,7 +88,7 @@ func (n *Network) Attach(ctx context.Context, spec Spec) (Endpoint, Timing, erro
 	start := time.Now()
 	var t Timing
 	var ep Endpoint
-	n.FlushIfStale(spec.Addr)
+	n.TakeOver(spec.Owner, spec.Addr)
 	err := n.prepare(ctx)
 	switch {
 	case err != nil:

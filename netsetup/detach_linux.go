@@ -31,7 +31,7 @@ const (
 
 // Detach takes an owner's interface away. When it returns nil the host's link is
 // confirmed gone, so the address is off the wire. Its conntrack entries are deleted
-// later; see MarkStale. An owner that is not attached is no
+// later; see stale_linux.go. An owner that is not attached is no
 // error. Where the container's process has exited, Detach first gives the dying
 // namespace up to 200 ms to take the link along; concurrent calls share the
 // cost of the deletes. Errors: ErrNotGone, or the kernel's.
@@ -89,10 +89,7 @@ func (ls *endpointLinks) detach(ctx context.Context, owner ipam.Owner) error {
 	if err := ls.filters.guard.revoke(ep.HostIndex); err != nil {
 		return err
 	}
-	ls.stale.add(ep.Addr)
-	if err := ls.deleteHostEntries(ep.Addr); err != nil { // The flush tries again.
-		ls.log.Warn("cannot delete the neighbour entries of a detached address", "address", ep.Addr, "err", err)
-	}
+	ls.deleteHostEntries(ep.Addr)
 	return nil
 }
 

@@ -128,7 +128,7 @@ func (d *dockerBridges) sync(ctx context.Context) error {
 }
 
 // writeRules updates the nftables rules for Docker's bridges. These rules translate each container's Stellar address to
-// its Docker address. If such a mapping has changed or disappeared, writeRules also ends the connections that used it.
+// its Docker address. If such a mapping has changed or disappeared, the Stellar address becomes stale.
 func (d *dockerBridges) writeRules(s *dockerState, networks *networkList) (err error) {
 	d.synced = true
 	docker := s.describe(networks, d.forwarding.uplinkNames())
@@ -145,29 +145,13 @@ func (d *dockerBridges) writeRules(s *dockerState, networks *networkList) (err e
 	if err != nil {
 		return err
 	}
-	ended := map[netip.Addr]bool{}
 	for lease, dockerAddr := range d.translated {
 		if translated[lease] != dockerAddr {
-			ended[lease] = true
+			d.filters.table.markStale(lease, &staleAddr{translated: true, dockerAddr: dockerAddr})
 		}
 	}
 	d.translated = translated
-	return d.forgetTranslated(ended)
-}
-
-// forgetTranslated deletes the conntrack entries that involve the given Stellar addresses. Call it after their mapping
-// to Docker addresses has changed, because an existing entry keeps using the old mapping.
-func (d *dockerBridges) forgetTranslated(leases map[netip.Addr]bool) error {
-	if len(leases) == 0 {
-		return nil
-	}
-	c, err := nlx.Dial(d.hostNS(), unix.NETLINK_NETFILTER)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	_, err = c.DeleteFlowsIf(func(f nlx.Flow) bool { return leases[f.Dst.Addr()] || leases[f.ReplyDst] })
-	return err
+	return nil
 }
 
 // syncLeaseRoutes maintains a route on lo for each leased address that NAT translates to a Docker address.

@@ -79,6 +79,10 @@ func (n *Network) attachDocker(ctx context.Context, spec Spec, t *Timing) (Endpo
 	if err == nil && (!t.Adopted || !n.docker.translates(ep)) {
 		err = n.syncDocker(ctx)
 	}
+	// The sync may have ended a mapping of the lease, or of the Docker address that this container has taken over.
+	n.links.flushStale(n.table.staleWhere(func(a netip.Addr, s *staleAddr) bool {
+		return s.translated && (a == spec.Addr || s.dockerAddr == ep.DockerAddr)
+	}))
 	return ep, err
 }
 
@@ -235,7 +239,10 @@ func (n *Network) detachDocker(ctx context.Context, o ipam.Owner) error {
 	if err := n.withConn(func(c *nlx.Conn) error { return n.docker.clearAliases(c, o) }); err != nil {
 		return err
 	}
-	return n.syncDocker(ctx)
+	err := n.syncDocker(ctx)
+	// Docker gives its address to the very next container, so this flush does not wait for Run.
+	n.links.flushStale(n.table.staleWhere(func(_ netip.Addr, s *staleAddr) bool { return s.dockerAddr.IsValid() }))
+	return err
 }
 
 // dockerEndpoints returns the endpoints on Docker's bridges among the host's links.

@@ -86,7 +86,7 @@ func TestIPv6Attach(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.expectHostIPv6(before, "after the detaches")
-		b.n.links.flushStale()
+		b.run()()
 		var flows []nlx.Flow
 		err := b.host.Do(func() error {
 			c, err := nlx.Dial(netns.None(), unix.NETLINK_NETFILTER)

@@ -42,7 +42,9 @@ func (n *Network) Publish(ctx context.Context, o ipam.Owner, addr netip.Addr, li
 		return err
 	}
 	if len(list) > 0 {
-		n.links.flushStale() // A tracked connection to one of the ports may still lead to a stale address.
+		n.links.takeOverPorts(addr, list)
+	} else if withdrawn := n.ports.publisher().Ports(addr); len(withdrawn) > 0 {
+		defer n.table.markStale(addr, &staleAddr{owner: o, ports: withdrawn}) // New connections arrive until the rules have changed.
 	}
 	if err := n.fast.refresh(addr, list); err != nil {
 		return err

@@ -93,8 +93,8 @@ func TestStaleFlowsSparesEndpoint(t *testing.T) {
 	need.Programs(t, "conntrack")
 	b := newBed(t).ensure()
 	c := b.attachWithFlows("172.16.0.2")
-	b.n.MarkStale(c.spec.Addr)
-	b.n.FlushIfStale(c.spec.Addr)
+	b.n.MarkStale(owner("earlier"), c.spec.Addr)
+	b.run()()
 	b.mustHaveFlows(c, true)
 }
 

@@ -44,6 +44,7 @@ type table struct {
 	claims  map[ipam.Owner]string // hardware addresses of attaches at work
 	// ownMACs has the addresses whose last endpoint on the bridge had another MAC address than MACFor's.
 	ownMACs map[netip.Addr]net.HardwareAddr
+	stale   map[netip.Addr]*staleAddr
 }
 
 func newTable() *table {
@@ -55,6 +56,7 @@ func newTable() *table {
 		gone:    make(map[int]chan struct{}),
 		claims:  make(map[ipam.Owner]string),
 		ownMACs: make(map[netip.Addr]net.HardwareAddr),
+		stale:   make(map[netip.Addr]*staleAddr),
 	}
 }
 
@@ -159,6 +161,7 @@ func (t *table) put(ep endpoint) {
 // enter and remove change the maps; t.mu is held.
 func (t *table) enter(ep *endpoint) {
 	t.byOwner[ep.Owner], t.byIndex[ep.HostIndex], t.byAddr[ep.Addr] = ep, ep, ep
+	delete(t.stale, ep.Addr)
 }
 
 func (t *table) remove(ep *endpoint) {
@@ -170,6 +173,7 @@ func (t *table) remove(ep *endpoint) {
 	}
 	if t.byAddr[ep.Addr] == ep {
 		delete(t.byAddr, ep.Addr)
+		t.markStaleLocked(ep.Addr, &staleAddr{owner: ep.Owner})
 	}
 }
 

@@ -64,8 +64,11 @@ func (n *Network) Run(ctx context.Context) error {
 	g.Go(func() error {
 		return n.filters.keeper.Watch(ctx, tableCheckInterval, func() { chans.Notify(w.rulesChanged) })
 	})
+	g.Go(func() error {
+		n.links.keepFlushing(ctx)
+		return nil
+	})
 	w.loop(ctx)
-	n.links.flushStale()
 	return g.Wait()
 }
 
@@ -137,7 +140,6 @@ func (w *watcher) take() changes {
 
 func (w *watcher) loop(ctx context.Context) {
 	poll := chans.NextTick(pollEvery)
-	flush := chans.NextTick(flushStaleEvery)
 	audit := chans.TickWithin(w.n.cfg.AuditEvery)
 	w.try(ctx, w.audit)
 	for {
@@ -162,9 +164,6 @@ func (w *watcher) loop(ctx context.Context) {
 			} else {
 				w.tryOnceChecked(ctx, w.poll)
 			}
-		case <-flush:
-			flush = chans.NextTick(flushStaleEvery)
-			w.n.links.flushStale()
 		case <-audit:
 			audit = chans.TickWithin(w.n.cfg.AuditEvery)
 			w.try(ctx, w.periodicAudit)

@@ -41,7 +41,7 @@ func (n *Node) newNetworks(p *parts) *networks.Manager {
 		Allocator: holder.Config{
 			Store: p.Store, Cluster: p.ClusterID(), JournalPath: filepath.Join(c.DataDir, "journal"),
 			CommitWait: c.CommitWait.Duration, CoolDown: c.CoolDown.Duration, OnSync: n.meters.Synced,
-			OnCool: p.Net.MarkStale, OnBind: p.Net.FlushIfStale,
+			OnUnused: p.Net.MarkStale, OnBind: p.Net.TakeOver,
 		},
 	})
 }

@@ -133,6 +133,11 @@ func (h *Holder) install(m merged, records []journal.Record) {
 			f.leases = append(f.leases, l)
 			l.proposal = f // so that it does not begin to cool
 		}
+		// Other kinds of owners, such as WireGuard clients, use their addresses without an interface of ours.
+		isStoppedContainer := l.owner.Kind == ipam.OwnerContainer && !l.attached
+		if !l.active || isStoppedContainer {
+			h.cfg.OnUnused(l.owner, l.addr)
+		}
 		h.cool(l)
 	}
 	slices.SortFunc(h.unresolved, func(a, b *proposal) int { return cmp.Compare(a.env.Request.Seq, b.env.Request.Seq) })

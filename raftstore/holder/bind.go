@@ -52,9 +52,7 @@ func (h *Holder) Bind(ctx context.Context, r BindRequest) (Lease, error) {
 	if err != nil {
 		return Lease{}, fmt.Errorf("bind %s: %w", r.Owner, err)
 	}
-	if h.cfg.OnBind != nil {
-		h.cfg.OnBind(got.Addr)
-	}
+	h.cfg.OnBind(got.Owner, got.Addr)
 	return got, nil
 }
 

@@ -52,13 +52,12 @@ type Config struct {
 	// block. nil: nobody is told.
 	OnSync func(took time.Duration, err error)
 
-	// OnCool is called when an address begins to cool, and at Adopt for each address that the journal has as released.
-	// The cool-down restarts when a command about the address is resolved, so one release can cause several calls.
-	// OnCool must not block or call the holder.
+	// OnUnused is called when an owner releases an address. Adopt calls it for each released address, and for each address
+	// of a container that has no interface. It must not block or call the holder.
 	//
 	// OnBind is called before Bind returns an address, and may block. Together the two hooks let the kernel forget an
 	// address before its next use, even across a crash. Either may be nil.
-	OnCool, OnBind func(netip.Addr)
+	OnUnused, OnBind func(ipam.Owner, netip.Addr)
 
 	FS    journal.FS // of the journal; nil: the real one
 	Clock Clock      // nil: the real one
@@ -84,6 +83,11 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	for _, hook := range []*func(ipam.Owner, netip.Addr){&c.OnUnused, &c.OnBind} {
+		if *hook == nil {
+			*hook = func(ipam.Owner, netip.Addr) {}
+		}
 	}
 	if c.Clock == nil {
 		c.Clock = realClock{}

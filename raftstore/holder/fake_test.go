@@ -268,8 +268,8 @@ type node struct {
 	cancel context.CancelFunc
 	done   chan error
 
-	groups, gather int // Config.MaxGroups and Gather
-	onCool, onBind func(netip.Addr)
+	groups, gather   int // Config.MaxGroups and Gather
+	onUnused, onBind func(ipam.Owner, netip.Addr)
 }
 
 // tempDir is t.TempDir for use inside a synctest bubble.
@@ -295,7 +295,7 @@ func newNode(t testing.TB, store *fakeStore, live ...Live) *node {
 func (n *node) config() Config {
 	return Config{
 		Node: testNode, Subnet: n.store.subnet(), JournalPath: filepath.Join(n.dir, "journal"),
-		Store: n.store, FS: n.disk, MaxGroups: n.groups, Gather: n.gather, OnCool: n.onCool, OnBind: n.onBind,
+		Store: n.store, FS: n.disk, MaxGroups: n.groups, Gather: n.gather, OnUnused: n.onUnused, OnBind: n.onBind,
 	}
 }
 

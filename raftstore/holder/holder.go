@@ -254,9 +254,6 @@ func (h *Holder) cool(l *lease) {
 	}
 	l.cooling, l.released = true, h.now()
 	h.picker.Release(l.addr, l.released)
-	if h.cfg.OnCool != nil {
-		h.cfg.OnCool(l.addr)
-	}
 }
 
 // track records that f is under way. The addresses of its leases are not picked until

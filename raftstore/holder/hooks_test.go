@@ -3,42 +3,46 @@ package holder
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"stellar.io/stellar/ipam"
 )
 
-// TestHooksSurviveCrash checks that a released address is reported again after a crash, before it can be bound.
-//
-// A round that replicates the release restarts the cool-down and calls OnCool once more. Run's first round is due at
-// once, so the test lets that round end before the release, and starts no Run after the crash.
+// recordHooks restarts the node with hooks that append to the returned list.
+func (n *node) recordHooks() *[]string {
+	var calls []string
+	n.onUnused = func(o ipam.Owner, _ netip.Addr) { calls = append(calls, "unused "+o.ID) }
+	n.onBind = func(o ipam.Owner, _ netip.Addr) { calls = append(calls, "bind "+o.ID) }
+	n.restart()
+	return &calls
+}
+
+// TestHooksSurviveCrash checks that Adopt reports the addresses of released leases and stopped containers, and no others.
 func TestHooksSurviveCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, newFakeStore(t, 24))
-		var calls []string
-		n.onCool = func(a netip.Addr) { calls = append(calls, "cool "+a.String()) }
-		n.onBind = func(a netip.Addr) { calls = append(calls, "bind "+a.String()) }
-		n.restart()
-		synctest.Wait()
-
-		a := n.mustBind("first", "").Addr.String()
-		n.mustRelease("first")
+		calls := n.recordHooks()
+		for _, id := range []string{"released", "running", "stopped"} {
+			n.mustBind(id, "")
+		}
+		ipamOnly := ipam.Owner{Kind: ipam.OwnerCNI, Namespace: "net", ID: "pod", Interface: "eth0"}
+		if _, err := n.Bind(t.Context(), BindRequest{Owner: ipamOnly}); err != nil {
+			t.Fatal(err)
+		}
+		n.mustRelease("released")
+		live := n.lives("running")
 		n.kill()
 
-		n.disk = &diskFS{}
-		var err error
-		n.Holder, err = Open(n.config())
-		if err != nil {
+		*calls = nil
+		if err := n.start(live...); err != nil {
 			t.Fatal(err)
 		}
-		defer n.Close()
-		if err := n.Adopt(t.Context(), nil); err != nil {
-			t.Fatal(err)
-		}
-		n.mustBind("second", a)
-		if diff := cmp.Diff([]string{"bind " + a, "cool " + a, "cool " + a, "bind " + a}, calls); diff != "" {
+		if diff := cmp.Diff([]string{"unused released", "unused stopped"}, slices.Sorted(slices.Values(*calls))); diff != "" {
 			t.Errorf("calls (-want +got):\n%s", diff)
 		}
 	})
@@ -50,15 +54,12 @@ func TestHooksWithoutLeader(t *testing.T) {
 		t.Run(f.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newNode(t, newFakeStore(t, 24))
-				var calls []string
-				n.onCool = func(netip.Addr) { calls = append(calls, "unused") }
-				n.onBind = func(netip.Addr) { calls = append(calls, "bind") }
-				n.restart()
+				calls := n.recordHooks()
 				n.store.setFault(always(f))
 				a := n.mustBind("first", "").Addr.String()
 				n.mustRelease("first")
 				n.mustBind("second", a)
-				if diff := cmp.Diff([]string{"bind", "unused", "bind"}, calls); diff != "" {
+				if diff := cmp.Diff([]string{"bind first", "unused first", "bind second"}, *calls); diff != "" {
 					t.Errorf("calls (-want +got):\n%s", diff)
 				}
 			})

@@ -62,6 +62,7 @@ func (h *Holder) finishRelease(l *lease, written journal.Write) error {
 	if err == nil {
 		l.active, l.attached = false, false
 		delete(h.owners, l.owner)
+		h.cfg.OnUnused(l.owner, l.addr)
 		h.cool(l)
 	} else {
 		l.doubtful = true

@@ -16,10 +16,9 @@ import (
 // and load the whole table, which can take gigabytes on a busy router. The methods here need a unix.NETLINK_NETFILTER
 // connection.
 
-// maxPortFilters decides how DeleteFlowsTo reads the conntrack table. Up to this many ports, it requests a filtered
-// dump for each port. With more ports, it dumps the whole table once. A filtered dump costs about a tenth of a full
-// dump.
-const maxPortFilters = 4
+// maxFilters is the largest number of filtered dumps that replace one dump of the whole conntrack table. The kernel accepts
+// one filter per dump, and a filtered dump costs about a tenth of a full dump.
+const maxFilters = 4
 
 // Constants of linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_common.h.
 const (
@@ -29,6 +28,8 @@ const (
 	ctaFilter        = 25
 	ctaFilterOrig    = 1
 	ctaFilterReply   = 2
+	ctaFilterSrc     = 1 << 0
+	ctaFilterDst     = 1 << 1
 	ctaFilterProto   = 1 << 3
 	ctaFilterDstPort = 1 << 5
 	ipsSeenReply     = 1 << 1
@@ -71,23 +72,43 @@ func (c *Conn) Flows() ([]Flow, error) {
 	return flows, nil
 }
 
-// DeleteFlows deletes the conntrack entries that have one of addrs as their source in either direction, and returns how
-// many it deleted. It succeeds on a kernel without connection tracking.
-func (c *Conn) DeleteFlows(addrs []netip.Addr) (int, error) {
-	set := make(map[netip.Addr]bool, len(addrs))
-	for _, a := range addrs {
-		set[a] = true
-	}
-	if len(addrs) == 0 {
+// DeleteFlows deletes the conntrack entries that have, in either direction, one of sources as their source or one of
+// destinations as their destination. It keeps an entry if confirm returns false for that address when the entry is read.
+// It returns how many entries it deleted, and succeeds on a kernel without connection tracking.
+func (c *Conn) DeleteFlows(sources, destinations []netip.Addr, confirm func(netip.Addr) bool) (int, error) {
+	all := slices.Concat(sources, destinations)
+	if len(all) == 0 {
 		return 0, nil
 	}
-	// Each dump walks the kernel's whole hash table, and a filter matches only one address in one direction. So one
-	// unfiltered dump serves all addresses.
-	all := flowFilter{family: unix.AF_INET}
-	if slices.ContainsFunc(addrs, netip.Addr.Is6) {
-		all.family = unix.AF_UNSPEC
+	filters := slices.Concat(addrFilters(sources, nl.CTA_IP_V4_SRC, ctaFilterSrc), addrFilters(destinations, nl.CTA_IP_V4_DST, ctaFilterDst))
+	if len(filters) > maxFilters {
+		filters = []flowFilter{{family: unix.AF_INET}}
 	}
-	return c.deleteFlows([]flowFilter{all}, func(f Flow) bool { return set[f.Src.Addr()] || set[f.ReplySrc.Addr()] })
+	if slices.ContainsFunc(all, netip.Addr.Is6) { // Many kernels invert a filter's comparison of IPv6 addresses.
+		filters = append(filters, flowFilter{family: unix.AF_INET6})
+	}
+	in := func(addrs []netip.Addr) func(netip.Addr) bool {
+		sorted := slices.SortedFunc(slices.Values(addrs), netip.Addr.Compare)
+		return func(a netip.Addr) bool {
+			_, found := slices.BinarySearchFunc(sorted, a, netip.Addr.Compare)
+			return found && confirm(a)
+		}
+	}
+	isSource, isDestination := in(sources), in(destinations)
+	return c.deleteFlows(filters, func(f Flow) bool {
+		return isSource(f.Src.Addr()) || isSource(f.ReplySrc.Addr()) || isDestination(f.Dst.Addr()) || isDestination(f.ReplyDst)
+	})
+}
+
+// addrFilters returns a filter for each IPv4 address and direction. attribute and field select the source or the destination.
+func addrFilters(addrs []netip.Addr, attribute int, field uint32) (filters []flowFilter) {
+	for _, a := range addrs {
+		if a.Is4() {
+			tuple := nested(unix.NLA_F_NESTED|nl.CTA_TUPLE_IP, nl.NewRtAttr(attribute, a.AsSlice()))
+			filters = append(filters, flowFilter{unix.AF_INET, nl.CTA_TUPLE_ORIG, field, tuple}, flowFilter{unix.AF_INET, nl.CTA_TUPLE_REPLY, field, tuple})
+		}
+	}
+	return filters
 }
 
 // DeleteFlowsIf deletes the conntrack entries for which match returns true, and returns how many it deleted.
@@ -99,7 +120,7 @@ func (c *Conn) DeleteFlowsTo(protocol uint8, ports []uint16, match func(Flow) bo
 	set := make(map[uint16]bool, len(ports))
 	for _, port := range ports {
 		set[port] = true
-		if len(ports) <= maxPortFilters {
+		if len(ports) <= maxFilters {
 			filters = append(filters, flowFilter{unix.AF_INET, nl.CTA_TUPLE_ORIG, ctaFilterProto | ctaFilterDstPort, nested(unix.NLA_F_NESTED|nl.CTA_TUPLE_PROTO,
 				nl.NewRtAttr(nl.CTA_PROTO_NUM, nl.Uint8Attr(protocol)), nl.NewRtAttr(nl.CTA_PROTO_DST_PORT, nl.BEUint16Attr(port)))})
 		}

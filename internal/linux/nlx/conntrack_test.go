@@ -31,6 +31,24 @@ func addFlows(t testing.TB, c *Conn, flows []*netlink.ConntrackFlow) {
 	}
 }
 
+func anyAddr(netip.Addr) bool { return true }
+
+// TestDeleteTranslatedFlows deletes the connections of an address that only NAT knows, once the caller confirms it.
+func TestDeleteTranslatedFlows(t *testing.T) {
+	c := dial(t, testx.NewNetNS(t), unix.NETLINK_NETFILTER)
+	addr := netip.MustParseAddr
+	lease, inner, peer := addr("172.16.0.2"), addr("172.16.0.130"), addr("172.16.4.2")
+	addFlows(t, c, []*netlink.ConntrackFlow{
+		addFlow(flow{peer, lease, inner, peer}, 1000), addFlow(flow{inner, peer, peer, lease}, 1001), addFlow(flow{peer, inner, inner, peer}, 1002),
+	})
+	if n, err := c.DeleteFlows(nil, []netip.Addr{lease}, func(netip.Addr) bool { return false }); n != 0 || err != nil {
+		t.Errorf("without a confirmation: %d deleted, %v", n, err)
+	}
+	if n, err := c.DeleteFlows(nil, []netip.Addr{lease}, anyAddr); n != 2 || err != nil {
+		t.Errorf("%d deleted, want 2: %v", n, err)
+	}
+}
+
 // TestDeleteFlows: the connections of an address are deleted, whichever end of a
 // translation it is, and nobody else's.
 func TestDeleteFlows(t *testing.T) { deleteFlowsAmong(t, 2000) }
@@ -76,7 +94,7 @@ func deleteFlowsAmong(t testing.TB, many int) (slowest time.Duration) {
 		}
 		addFlows(t, c, flows)
 		begin := time.Now()
-		n, err := c.DeleteFlows(addrs)
+		n, err := c.DeleteFlows(addrs, nil, anyAddr)
 		slowest = max(slowest, time.Since(begin))
 		if err != nil || n != len(flows) || left() != many {
 			t.Errorf("%d addresses: %d of %d deleted, %d of %d others are left, %v", size, n, len(flows), left(), many, err)
@@ -97,7 +115,7 @@ func deleteFlowsAmong(t testing.TB, many int) (slowest time.Duration) {
 	if n, err := c.DeleteFlowsTo(unix.IPPROTO_TCP, []uint16{53}, all); n != 0 || err != nil {
 		t.Errorf("of another protocol: %d, %v", n, err)
 	}
-	if n, err := c.DeleteFlows(nil); n != 0 || err != nil {
+	if n, err := c.DeleteFlows(nil, nil, anyAddr); n != 0 || err != nil {
 		t.Errorf("no address: %d, %v", n, err)
 	}
 	return slowest
