@@ -2,6 +2,8 @@ package agent
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -67,4 +69,40 @@ func TestProgramWithoutNamesIsLate(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestStartedLate checks which containers are reported as having started without their network.
+func TestStartedLate(t *testing.T) {
+	t.Parallel()
+	withSubnet(t, smallSubnet, func(b *bed) {
+		want := func(names ...string) {
+			b.Helper()
+			b.wait(2 * postponeFor)
+			if got := b.a.StartedLate(); !slices.Equal(got, names) {
+				b.Errorf("started late: %v, want %v", got, names)
+			}
+		}
+		labelledLater := b.running("labelled-later", nil)
+		b.c.update(labelledLater, networked)
+		var services []*fakeContainer
+		for i := range 4 {
+			services = append(services, b.running(fmt.Sprint("service", i), networked))
+		}
+		want()
+
+		// The subnet is full. One job exits without a network, and the other gets its network too late.
+		job, waiter := b.running("job", networked), b.running("waiter", networked)
+		b.c.exit(job)
+		want("job")
+		b.c.exit(services[0])
+		b.c.remove(services[0])
+		want("job", "waiter")
+
+		b.c.exit(waiter)
+		b.wait(time.Second)
+		b.startAgain(waiter)
+		want("job")
+		b.c.remove(job)
+		want()
+	})
 }

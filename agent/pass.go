@@ -55,13 +55,14 @@ func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 	start := a.now()
 	defer func() { a.cfg.Metrics.passTime.Observe(a.now().Sub(start).Seconds()) }()
 	first := p.c.order[0] // handOver concerns only attachments, which have a single record.
-	before := first.shared.shown
+	before, created := first.shared.shown, p.c.shared.created
 	err := p.converge(ctx)
 	if ctx.Err() != nil {
 		return false
 	}
 	p.handOver(first, before)
 	p.finishArrivals(ctx)
+	p.evaluateStart(!p.c.shared.created.Equal(created))
 	p.enforceStrict(ctx)
 	rec := p.c.representative()
 	p.hold.update(ctx, rec)

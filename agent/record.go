@@ -77,6 +77,7 @@ type container struct {
 	taskHostname   taskHostname
 	identity       string // see labels.Identity
 	restart        restartState
+	start          startState
 	dockerLinks    []DockerLink    // its networks that are Stellar's through Docker, without addresses
 	choice         choice          // about resolv.conf and hosts
 	mounted        mountKey        // of the last mount of resolv.conf and hosts
@@ -111,6 +112,7 @@ type containerShared struct {
 	unplaced   bool                   // its compose service was not recorded for this node at the last inspection
 
 	storesHostname bool // a goroutine writes the host name into the spec; it clears this field
+	startedLate    bool // see evaluateStart
 }
 
 // record is the lease and the endpoint of one owner, that is of one interface of a container.

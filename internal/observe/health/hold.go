@@ -33,7 +33,7 @@ func checkHold(p *service.Parts, deadline time.Duration, add addCheck) {
 	}
 	late := startedByDeadline(p.Directory.Endpoints(), p.Hold)
 	if len(late) == 0 {
-		add(cause.CheckHold, api.OK, fmt.Sprintf("%s held so far, %d now", plural.Count(int(s.Holds), "program"), s.Holding))
+		addLateStarts(fmt.Sprintf("%s held so far, %d now", plural.Count(int(s.Holds), "program"), s.Holding), p.Agent.StartedLate(), add)
 		return
 	}
 	problem := fmt.Sprintf("the hold of %s ran out, so these containers started before their network and names were ready: %s", deadline, strings.Join(late, ", "))
@@ -42,6 +42,17 @@ func checkHold(p *service.Parts, deadline time.Duration, add addCheck) {
 		fix += "; to hold programs longer from now on: " + hint.SetConfig("hold.deadline", "1m").Quoted()
 	}
 	add(cause.CheckHold, api.Warn, problem, fix)
+}
+
+// addLateStarts adds the check "hold" for a working hold. Containers that started without their network are only a note,
+// because the hold can lose its race with the runtime on a healthy machine.
+func addLateStarts(summary string, late []string, add addCheck) {
+	if len(late) == 0 {
+		add(cause.CheckHold, api.OK, summary)
+		return
+	}
+	add(cause.CheckHold, api.OK, "these containers started before their network and names were ready: "+strings.Join(late, ", "),
+		"restart those that have failed; `stellar events` shows whether they had to wait for an address")
 }
 
 // startedByDeadline returns the sorted names of the running containers that are late because their hold has expired.
