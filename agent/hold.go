@@ -12,7 +12,7 @@ import (
 // Hold stops the init process of an armed container before its program's first
 // instruction, until Release; see package hold. No method blocks.
 type Hold interface {
-	// Arm is idempotent; deadline 0 is the hold's own.
+	// Arm is idempotent. A hold lasts for the longest of its own deadline and those that Arm has named meanwhile.
 	Arm(key events.Key, deadline time.Duration)
 	Disarm(key events.Key)
 	// Second announces pid as the container's init process, in case the hold missed its start.
@@ -116,8 +116,13 @@ func (c *container) representative() *record {
 	})
 }
 
-func (h *startHold) arm() {
-	deadline := time.Duration(0)
+func (h *startHold) arm() { h.armFor(0) }
+
+// armFor arms the container with at least the given deadline.
+func (h *startHold) armFor(deadline time.Duration) {
+	if h.agent.cfg.Hold == nil || h.c.isAttachment() {
+		return
+	}
 	if slices.ContainsFunc(h.c.order, (*record).strict) {
 		deadline = strictHold
 	}

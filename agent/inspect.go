@@ -258,7 +258,7 @@ func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, se
 	in.c.dockerLinks = append(links, withoutBridge...)
 	in.inheritLeases(ctx, c)
 	in.update(c, seen)
-	if in.agent.cfg.Hold != nil && slices.ContainsFunc(in.c.order, (*record).attachable) {
+	if slices.ContainsFunc(in.c.order, (*record).attachable) {
 		// Keep the container's program from starting until its network is ready. Do so before allocating an address,
 		// because the runtime could start the program at any moment.
 		in.hold.arm()

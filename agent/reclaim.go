@@ -22,11 +22,13 @@ import (
 
 const (
 	// minFinished is how long a container must have been stopped before its address can be reclaimed. The delay lets a
-	// restarting container keep its address.
+	// restarting container keep its address. A container that needs the address sooner waits.
 	minFinished = 3 * time.Second
 	// reclaimTimeout limits how long an allocation waits for other containers' addresses to be released. After a
 	// timeout, the allocation fails and is retried later.
 	reclaimTimeout = 5 * time.Second
+	// reclaimHold is the hold's deadline for a container that reclaims an address. It leaves time for the attach.
+	reclaimHold = reclaimTimeout + 2*time.Second
 
 	reasonReclaimed = "the subnet was full: the container gets an address when it starts"
 )
@@ -75,12 +77,13 @@ func (p *pass) bindReclaiming(ctx context.Context, rec *record, r holder.BindReq
 	wait, cancel := p.agent.waits.WithTimeout(ctx, reclaimTimeout)
 	defer cancel()
 	for asked := map[ipam.Owner]bool{}; errors.Is(err, ipam.ErrNoAvailableIP) || errors.Is(err, ipam.ErrAddressTaken); {
-		from, ok := p.agent.pickReclaimable(r, asked)
+		from, finished, ok := p.agent.pickReclaimable(r, asked)
 		if !ok {
 			break
 		}
 		asked[from.Owner] = true
-		if err := p.agent.reclaim(wait, from.Owner); err != nil {
+		p.hold.armFor(reclaimHold)
+		if err := p.agent.reclaim(wait, from.Owner, finished); err != nil {
 			return lease, fmt.Errorf("reclaim %s: %w", from.Addr, err)
 		}
 		lease, err = p.bindAfter(ctx, wait, r, lastAddress{Addr: from.Addr, Owner: from.Owner})
@@ -90,11 +93,10 @@ func (p *pass) bindReclaiming(ctx context.Context, rec *record, r holder.BindReq
 
 // pickReclaimable chooses a lease to reclaim for a request, and adds its owner to a.reclaiming. It prefers missing
 // containers, and then the container that finished first. If it finds a lease, the caller must call reclaim.
-func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool) (found holder.Lease, ok bool) {
-	leases, now := a.cfg.Leases.All(), a.now()
+func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool) (found holder.Lease, earliest time.Time, ok bool) {
+	leases := a.cfg.Leases.All()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var earliest time.Time
 	for _, l := range leases {
 		suits := l.Network == r.Network && (r.Avoid == nil || !r.Avoid.Contains(l.Addr))
 		if r.Want.IsValid() {
@@ -106,14 +108,14 @@ func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool
 		if except[l.Owner] || a.reclaiming[l.Owner] || subjectOf(l.Owner) == subjectOf(r.Owner) {
 			continue
 		}
-		if finished, can := a.reclaimable(l, r.Want, now); can && (!ok || finished.Before(earliest)) {
+		if finished, can := a.reclaimable(l, r.Want); can && (!ok || finished.Before(earliest)) {
 			found, ok, earliest = l, true, finished
 		}
 	}
 	if ok {
 		a.reclaiming[found.Owner] = true
 	}
-	return found, ok
+	return found, earliest, ok
 }
 
 // reclaimable reports whether lease l may be taken from its owner to satisfy a new allocation. want is the requested
@@ -121,7 +123,7 @@ func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool
 //
 // finished is the time at which the owner exited. It is zero if the agent has never seen the owner in containerd, so
 // that such leases are reclaimed first. The caller holds the agent's lock.
-func (a *Agent) reclaimable(l holder.Lease, want netip.Addr, now time.Time) (finished time.Time, ok bool) {
+func (a *Agent) reclaimable(l holder.Lease, want netip.Addr) (finished time.Time, ok bool) {
 	c := a.containers[subjectOf(l.Owner)]
 	if c == nil || c.isAttachment() {
 		return time.Time{}, false
@@ -131,15 +133,19 @@ func (a *Agent) reclaimable(l holder.Lease, want netip.Addr, now time.Time) (fin
 	}
 	for _, r := range c.current() {
 		if r.owner == l.Owner {
-			return r.shared.finished, !want.IsValid() && r.longFinished(now)
+			return r.shared.finished, !want.IsValid() && !r.shared.finished.IsZero()
 		}
 	}
 	return time.Time{}, false
 }
 
-// reclaim tries to free the address of owner o. It waits until a worker has reconciled o's container once, and then
-// removes o from a.reclaiming. The worker may decide that the container keeps its lease.
-func (a *Agent) reclaim(ctx context.Context, o ipam.Owner) error {
+// reclaim tries to free the address of owner o, whose container exited at the time finished. It waits until minFinished
+// has passed and a worker has reconciled o's container once, and then removes o from a.reclaiming. The worker may decide
+// that the container keeps its lease.
+func (a *Agent) reclaim(ctx context.Context, o ipam.Owner, finished time.Time) error {
+	if remaining := finished.Add(minFinished).Sub(a.now()); remaining > 0 {
+		a.waits.Sleep(ctx, remaining) // If ctx ends, workUntil returns the error.
+	}
 	s := subjectOf(o)
 	_, err := a.workUntil(ctx, s, func(h *hint) { h.record = true }, firstEndpoint, once)
 	a.mu.Lock()
@@ -160,11 +166,11 @@ func (a *Agent) isReclaiming(o ipam.Owner) bool {
 
 // Reclaimable returns how many addresses in a network can be reclaimed for new containers when the subnet is full.
 func (a *Agent) Reclaimable(network string) (n int) {
-	leases, now := a.cfg.Leases.All(), a.now()
+	leases := a.cfg.Leases.All()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, l := range leases {
-		if _, ok := a.reclaimable(l, netip.Addr{}, now); ok && l.Network == network {
+		if _, ok := a.reclaimable(l, netip.Addr{}); ok && l.Network == network {
 			n++
 		}
 	}

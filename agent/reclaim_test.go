@@ -116,13 +116,17 @@ func TestOthersKeepTheirAddresses(t *testing.T) {
 		b.c.exit(restarts)
 		late := b.c.create(key("late"), networked)
 		b.wait(time.Second)
+		b.startAgain(restarts)
+		b.wait(minFinished)
 		b.want(late, StateRejected)
 		if code := b.find(late).RejectCode; code != "subnet-full" {
 			b.Errorf("the rejection has the code %q", code)
 		}
-		for _, x := range append(kept, restarts) {
+		for _, x := range kept {
 			b.want(x, StateBound)
 		}
+		b.wantTold(restarts, "bound attached detach attached detach attached")
+		b.c.exit(restarts)
 		b.wait(minFinished)
 		wish := b.c.create(key("wish"), with(labels.IP, b.find(restarts).Address.String()))
 		b.wait(time.Second)

@@ -202,15 +202,13 @@ var ErrRunning = errors.New("hold: runs already")
 func (h *Holder) Run(ctx context.Context) error { return h.run(ctx) }
 
 // Arm lets each next init of k be held, until Disarm; also one that is parked
-// already. A deadline of 0 is that of the Config. It is idempotent; a repeated
-// call changes the deadline of holds to come. It does not block.
+// already. The deadline is at least that of the Config. It is idempotent; a repeated
+// call changes the deadline of holds to come, and may extend the present one. It does not block.
 func (h *Holder) Arm(k Key, deadline time.Duration) {
 	if !plain(k.Namespace) || !plain(k.ID) {
 		return
 	}
-	if deadline <= 0 {
-		deadline = h.cfg.Deadline
-	}
+	deadline = max(deadline, h.cfg.Deadline)
 	h.mu.Lock()
 	before, again := h.armed[k]
 	if again && before.deadline == deadline {
@@ -230,7 +228,11 @@ func (h *Holder) Arm(k Key, deadline time.Duration) {
 // hold is never shortened. SetMinDeadline does not block.
 func (h *Holder) SetMinDeadline(d time.Duration) {
 	h.minDeadline.Store(int64(d))
-	h.tell(func(l *loop) { l.trace.extend(d) })
+	h.tell(func(l *loop) {
+		for _, t := range l.trace.held {
+			t.extend(d)
+		}
+	})
 }
 
 // plain reports whether s is the name of one directory entry.

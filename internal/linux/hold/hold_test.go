@@ -165,7 +165,7 @@ func TestDeadline(t *testing.T) {
 	for _, tc := range []struct {
 		name        string
 		config, arm time.Duration
-	}{{"of the config", 300 * time.Millisecond, 0}, {"of the container", time.Hour, 300 * time.Millisecond}} {
+	}{{"of the config", 300 * time.Millisecond, 0}, {"of the container", 100 * time.Millisecond, 300 * time.Millisecond}} {
 		t.Run(tc.name, func(t *testing.T) {
 			b := newBed(t, func(c *Config) { c.Deadline = tc.config })
 			p := park(t, 0)
@@ -221,6 +221,28 @@ func TestMinDeadline(t *testing.T) {
 				t.Errorf("end: %+v, want an expiry after %s", e, least)
 			}
 		})
+	}
+}
+
+// TestArmExtendsHold checks that a longer deadline applies to the present hold, and that a shorter one does not.
+func TestArmExtendsHold(t *testing.T) {
+	const longer = 600 * time.Millisecond
+	b := newBed(t, func(c *Config) { c.Deadline = longer / 3 })
+	p := park(t, 0)
+	b.h.Arm(one, 0)
+	// On the loop's thread, so that the deadline cannot fire before the exec.
+	b.h.tell(func(l *loop) {
+		p.announce(b.root, one)
+		within(t, "the init is seized", func() bool { l.watch.read(); return l.trace.held[p.pid] != nil })
+		p.start()
+		waitStopped(t, p)
+		b.h.Arm(one, longer)
+		b.h.Arm(one, 0)
+		l.commands(b.h.wakeup)
+	})
+	p.waitRan()
+	if e := b.waitEnd(p); e.How != Expired || e.Held < longer {
+		t.Errorf("end: %+v, want an expiry after %s", e, longer)
 	}
 }
 

@@ -271,6 +271,11 @@ func (l *loop) insert(k Key, a arming) {
 func (l *loop) arm(k Key, a arming) {
 	if e := l.entry(k); e != nil {
 		e.deadline = a.deadline
+		for _, t := range l.trace.held {
+			if t.key == k {
+				t.extend(a.deadline)
+			}
+		}
 		return
 	}
 	l.insert(k, a)

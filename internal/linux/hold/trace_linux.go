@@ -205,12 +205,10 @@ func (tr *tracer) stopped(t *tracee, ws unix.WaitStatus) {
 	}
 }
 
-// extend lets each present hold last for at least d from its seizure.
-func (tr *tracer) extend(d time.Duration) {
-	for _, t := range tr.held {
-		if later := t.seized.Add(d); later.After(t.deadline) {
-			t.deadline = later
-		}
+// extend lets the hold last for at least d from its seizure.
+func (t *tracee) extend(d time.Duration) {
+	if later := t.seized.Add(d); later.After(t.deadline) {
+		t.deadline = later
 	}
 }
 
