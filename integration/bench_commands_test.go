@@ -55,6 +55,7 @@ func benchCommands(b *testing.B, t *table) {
 		},
 	}
 	ctr.measure(b, t)
+	ctr.compareBusyHost(b, t)
 	nerdctl := containerClient{
 		name: "nerdctl", node: n, none: []string{"--net", "none"}, label: []string{"--net", "none", "--label", label},
 		bridge: []string{"--net", "bridge"}, rounds: 40, burstRounds: 7,
