@@ -204,7 +204,7 @@ func report(f check.Facts) api.CheckReport {
 	r := api.CheckReport{
 		Node: f.Node, Time: time.Now(), Nodes: []api.CheckedNode{{Node: f.Node}},
 		Items: check.Judge(f), Limits: f.Limits,
-		Advice: slices.Concat(f.KernelAdvice(), f.DiscoveryAdvice(), f.PortAdvice()),
+		Advice: slices.Concat(f.KernelAdvice(), f.StatusAdvice(), f.PortAdvice()),
 	}
 	for _, u := range f.Unsent {
 		r.Unprobed = append(r.Unprobed, u.String())

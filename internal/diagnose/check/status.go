@@ -64,10 +64,11 @@ func (j *judgement) statusCheck(c api.Check) (isFinding bool) {
 	return true
 }
 
-// DiscoveryAdvice returns the notes of the node's discovery sockets.
-func (f Facts) DiscoveryAdvice() (advice []string) {
+// StatusAdvice returns the notes of the node's discovery sockets, and the note on containers that started without their network.
+func (f Facts) StatusAdvice() (advice []string) {
 	for _, c := range f.Status {
-		if c.Name == cause.Discovery && c.State == api.OK {
+		namesLateStarts := c.Name == cause.CheckHold && c.Fix != ""
+		if c.State == api.OK && (c.Name == cause.Discovery || namesLateStarts) {
 			note, fix := c.Parts()
 			if fix != "" {
 				note += "; " + fix
