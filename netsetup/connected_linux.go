@@ -88,11 +88,7 @@ func (a *attachment) syncTranslation() error {
 // syncTranslationTable writes the link's table unless the container has it already. If the kernel lacks conntrack zones
 // or the socket expression, it writes the rules that work without them. The latter is still an error.
 func syncTranslationTable(section *rules.Section, link noderules.ConnectedLink) error {
-	absent, _, err := section.Missing(link.Table())
-	if err != nil || len(absent) == 0 {
-		return err
-	}
-	err = section.Sync(link.Table(), nil)
+	err := section.Install(link.Table())
 	missing, _ := errors.AsType[feature.Missing](err)
 	switch {
 	case missing.Feature == feature.Zones && !link.NoZones:

@@ -95,11 +95,7 @@ func WriteRules(namespace *os.File, f Failover) error {
 	} else {
 		table = diversionFor(keeper).table()
 	}
-	missing, _, err := section.Missing(table)
-	if err == nil && len(missing) > 0 {
-		err = section.Sync(table, nil)
-	}
-	if err != nil {
+	if err := section.Install(table); err != nil {
 		return fmt.Errorf("nftables table %s: %w", Table, err)
 	}
 	return nil

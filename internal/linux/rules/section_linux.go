@@ -75,6 +75,25 @@ func (s *Section) Sync(tables []Table, elements Elements) error {
 	return s.put(tables, elements)
 }
 
+// Install writes the tables, unless the kernel has all their chains and rules. It is for a short-lived keeper, such as
+// that of a container's namespace. Unlike Sync, it does not read the tables back, so Restore does not repair them.
+func (s *Section) Install(tables []Table) error {
+	s.keeper.mu.Lock()
+	defer s.keeper.mu.Unlock()
+	d, err := s.draft(tables, nil, s.keeper.ipv6.prefix)
+	if err != nil {
+		return err
+	}
+	have, err := s.read()
+	if err != nil || len(have.missing(s.name, d.tables)) == 0 {
+		return err
+	}
+	if s.inPlace {
+		d.baseline = &baseline{state: have}
+	}
+	return s.keeper.replaceStaged([]draft{d})
+}
+
 // Change takes keys out of a set or map and puts elements in, in one transaction. Where
 // the kernel refuses that, somebody has damaged the section, and it is written anew;
 // but of keys that are only taken out, those that are not there are no error.

@@ -105,6 +105,37 @@ func TestRestore(t *testing.T) {
 	}
 }
 
+func TestInstall(t *testing.T) {
+	t.Parallel()
+	for name, inPlace := range map[string]bool{"whole tables": false, "in place": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBed(t)
+			if inPlace {
+				b.section.UpdateInPlace()
+			}
+			install := func(more bool) string {
+				if err := b.section.Install(sample(more)); err != nil {
+					t.Fatal(err)
+				}
+				return b.list(t)
+			}
+			first := install(false)
+			if !strings.Contains(first, `comment "port"`) {
+				t.Fatalf("a rule is missing:\n%s", first)
+			}
+			if second := install(false); second != first {
+				t.Errorf("complete tables were written again:\n%s\nbefore:\n%s", second, first)
+			}
+			b.host.Run(t, "nft", "add element ip one names { eth1 }")
+			got := install(true)
+			if strings.Count(got, `comment "port"`) != 1 || !strings.Contains(got, `comment "another"`) || strings.Contains(got, "eth1") {
+				t.Errorf("the outdated tables were not replaced:\n%s", got)
+			}
+		})
+	}
+}
+
 // TestElements: a change of elements rewrites no rule, by either way.
 func TestElements(t *testing.T) {
 	t.Parallel()
