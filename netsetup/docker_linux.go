@@ -140,7 +140,7 @@ func (d *dockerBridges) writeRules(s *dockerState, networks *networkList) (err e
 	if !hasOwnBridges && !hasGuests {
 		docker = nil
 	}
-	err = d.filters.rules.Update(func(node *noderules.Node) { node.Docker, node.Lookalikes = docker, s.lookalikes })
+	err = d.filters.rules.UpdateSets(func(node *noderules.Node) { node.Docker, node.Lookalikes = docker, s.lookalikes })
 	d.failed.Store(err != nil)
 	if err != nil {
 		return err

@@ -58,7 +58,7 @@ func (f *foreignLinks) sync(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := f.filters.rules.Update(func(node *noderules.Node) { node.ForeignLinks = found }); err != nil {
+		if err := f.filters.rules.UpdateSets(func(node *noderules.Node) { node.ForeignLinks = found }); err != nil {
 			return err
 		}
 		f.watched.Store(findSharedNamespaces(links))

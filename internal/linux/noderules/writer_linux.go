@@ -114,16 +114,35 @@ func (w *Writer) Update(change func(*Node)) error {
 	return w.write(next)
 }
 
+// UpdateSets is like Update, but leaves other programs' changes to the next repair, as Admit does, unless a rule must be
+// rewritten. Use it for what changes at each container's start. Docker changes its own rules at each start, so Update
+// would read the whole ruleset each time.
+func (w *Writer) UpdateSets(change func(*Node)) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.node == nil {
+		return nil
+	}
+	next := *w.node
+	change(&next)
+	if reflect.DeepEqual(next, *w.node) && !w.section.InDoubt() {
+		return nil
+	}
+	return w.writeWith(w.section.SyncSets, next)
+}
+
 // write builds the ruleset for n and installs it in the kernel. On success, it saves n in w.node. The caller must hold
 // w.mu.
-func (w *Writer) write(n Node) error {
+func (w *Writer) write(n Node) error { return w.writeWith(w.section.Sync, n) }
+
+func (w *Writer) writeWith(install func([]rules.Table, rules.Elements) error, n Node) error {
 	if n.Endpoints == nil {
 		n.Endpoints = map[string]Endpoint{}
 	}
 	for _, e := range n.Endpoints {
 		n.BridgeInUse = n.BridgeInUse || !e.Routed
 	}
-	if err := w.section.Sync(Build(n)); err != nil {
+	if err := install(Build(n)); err != nil {
 		return err
 	}
 	w.node = &n

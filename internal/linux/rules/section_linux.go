@@ -75,6 +75,34 @@ func (s *Section) Sync(tables []Table, elements Elements) error {
 	return s.put(tables, elements)
 }
 
+// SyncSets is like Sync, but does not compare the section with the kernel if only set elements differ. As after Change,
+// the next Restore finds what other programs have changed.
+func (s *Section) SyncSets(tables []Table, elements Elements) error {
+	s.keeper.mu.Lock()
+	defer s.keeper.mu.Unlock()
+	if s.left == nil || s.doubt {
+		return s.put(tables, elements)
+	}
+	d, err := s.draft(tables, elements, s.keeper.ipv6.prefix)
+	if err != nil || !s.differsOnlyInElements(d, s.left) {
+		return s.put(tables, elements)
+	}
+	if err := s.commit(s.difference(s.left.elements, d.elements)); err != nil {
+		s.doubt = true // Another program has probably damaged the section.
+		return s.put(tables, elements)
+	}
+	s.source, s.left.elements = tables, make(Elements)
+	maps.Copy(s.left.elements, d.elements)
+	return nil
+}
+
+// InDoubt reports whether a failed write may have left the kernel in an unknown state.
+func (s *Section) InDoubt() bool {
+	s.keeper.mu.Lock()
+	defer s.keeper.mu.Unlock()
+	return s.doubt
+}
+
 // Install writes the tables, unless the kernel has all their chains and rules. It is for a short-lived keeper, such as
 // that of a container's namespace. Unlike Sync, it does not read the tables back, so Restore does not repair them.
 func (s *Section) Install(tables []Table) error {
@@ -255,7 +283,7 @@ func (s *Section) put(tables []Table, elements Elements) error {
 	}
 	intact := reflect.DeepEqual(have.parts, s.left.parts)
 	damaged := have != s.left && (!intact || len(s.difference(have.elements, s.left.elements)) > 0)
-	same := reflect.DeepEqual(d.tables, s.tables) && s.sameRanges(have.elements, elements)
+	same := s.differsOnlyInElements(d, have)
 	if intact && same {
 		err = s.commit(s.difference(have.elements, elements))
 		if s.doubt = err != nil; err == nil {
@@ -340,6 +368,11 @@ func (s *Section) difference(have, want Elements) (changes []setChange) {
 		}
 	}
 	return changes
+}
+
+// differsOnlyInElements reports whether d can be written by changing single elements of the sets in have.
+func (s *Section) differsOnlyInElements(d draft, have *state) bool {
+	return reflect.DeepEqual(d.tables, s.tables) && s.sameRanges(have.elements, d.elements)
 }
 
 // sameRanges compares the sets whose elements do not change one by one: before Linux 5.18

@@ -105,6 +105,44 @@ func TestRestore(t *testing.T) {
 	}
 }
 
+// TestSyncSets checks that a change of elements hides no damage from Restore, and that every other change repairs the damage.
+func TestSyncSets(t *testing.T) {
+	t.Parallel()
+	const stranger = "insert rule ip one more accept comment stranger"
+	moved := Elements{"names": {string(Name("eth1")): ""}, "ways": {way(1, 80): way(9, 9)}}
+	for _, tt := range []struct {
+		name, damage     string
+		addsRule, repair bool
+	}{
+		{name: "another rule", damage: stranger},
+		{name: "another element", damage: "add element ip one names { stranger }"},
+		{name: "a change of rules", damage: stranger, addsRule: true, repair: true},
+		{name: "a missing element", damage: stranger + "; delete element ip one names { eth0 }", repair: true},
+		{name: "missing tables", damage: "flush ruleset", repair: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			b := newBed(t)
+			if err := b.section.Sync(sample(false), elements()); err != nil {
+				t.Fatal(err)
+			}
+			check := func(step string, err error, repaired bool) {
+				got := b.list(t)
+				isCurrent := strings.Contains(got, `"eth1"`) && strings.Contains(got, "192.0.2.9 . 9") && !strings.Contains(got, `"eth0"`)
+				if err != nil || !isCurrent {
+					t.Fatalf("%s: %v, and the kernel has:\n%s", step, err, got)
+				}
+				if strings.Contains(got, "stranger") == repaired || (b.repaired == 1) != repaired {
+					t.Fatalf("%s: %d repairs, want a repair: %t; the kernel has:\n%s", step, b.repaired, repaired, got)
+				}
+			}
+			b.host.Run(t, "nft", tt.damage)
+			check("SyncSets", b.section.SyncSets(sample(tt.addsRule), moved), tt.repair)
+			check("Restore", b.keeper.Restore(), true)
+		})
+	}
+}
+
 func TestInstall(t *testing.T) {
 	t.Parallel()
 	for name, inPlace := range map[string]bool{"whole tables": false, "in place": true} {
