@@ -260,7 +260,22 @@ func (s *Section) restore() error {
 	if untouched := now == s.seen && !s.doubt; err != nil || untouched {
 		return err
 	}
+	if !s.doubt { // Usually another program has changed only its own tables, so there is nothing to compile.
+		have, err := s.read()
+		if err != nil {
+			return err
+		}
+		if s.isUndamaged(have) {
+			s.seen = now
+			return nil
+		}
+	}
 	return s.put(s.source, s.left.elements)
+}
+
+// isUndamaged reports whether have equals what the section's last change left in the kernel.
+func (s *Section) isUndamaged(have *state) bool {
+	return reflect.DeepEqual(have.parts, s.left.parts) && len(s.difference(have.elements, s.left.elements)) == 0
 }
 
 // put is Sync; the keeper's lock is held.
@@ -282,7 +297,7 @@ func (s *Section) put(tables []Table, elements Elements) error {
 		}
 	}
 	intact := reflect.DeepEqual(have.parts, s.left.parts)
-	damaged := have != s.left && (!intact || len(s.difference(have.elements, s.left.elements)) > 0)
+	damaged := have != s.left && !s.isUndamaged(have)
 	same := s.differsOnlyInElements(d, have)
 	if intact && same {
 		err = s.commit(s.difference(have.elements, elements))
