@@ -200,7 +200,7 @@ var Kinds = []Kind{
 	// Status checks.
 	{Code: CheckAgent, Meaning: "Status check: The agent answers."},
 	{Code: CheckContainerd, Meaning: "Status check: The agent reaches containerd."},
-	{Code: CheckHold, Meaning: "Status check: The agent can pause a new container's program until its network is up."},
+	{Code: CheckHold, Meaning: "Status check: The agent can pause a new container's program until its network is up. It also names containers that started too early."},
 	{Code: CheckAddresses, Meaning: "Status check: The node's subnet has free addresses."},
 	{Code: CheckMode, Traits: KeepsReady, Meaning: "Status check: The node attaches containers in the configured mode."},
 	{Code: CheckEndpoints, Meaning: "Status check: No container is `rejected` or `retrying`."},
