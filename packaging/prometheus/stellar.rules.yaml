@@ -195,7 +195,7 @@ groups:
           runbook: '/usr/share/doc/stellar/metrics.md#stellarroutesyncfails'
   - name: stellar-cluster
     rules:
-      # Start the missing voters, which `stellar raft peers` names. If they are lost for good, see `stellar raft recover --help`.
+      # Start the missing voters, which `stellar raft peers` names. If they are lost for good, see the help of `stellar raft recover`.
       - alert: StellarNoLeader
         expr: 'stellar_raft_has_leader == 0'
         for: 1m

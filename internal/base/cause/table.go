@@ -135,7 +135,7 @@ var Kinds = []Kind{
 	{Code: DockerDown, Report: AsError, Meaning: "dockerd does not run, although this machine's Docker networks or containers have been in the cluster. If " +
 		"you have removed Docker, type `stellar docker disconnect NETWORK` or `stellar service forget PROJECT`, and restart the agent."},
 	{Code: NoRuntime, Meaning: "runc is missing or too old. Correct `BinaryName` in containerd's configuration, or `STELLAR_RUNC_RUNTIME`."},
-	{Code: AgentDown, Scope: SeveralNodes, Traits: Transient, Meaning: "An agent does not answer. Restart it, and read `journalctl -u stellar`."},
+	{Code: AgentDown, Scope: SeveralNodes, Traits: Transient, Meaning: "An agent does not answer. Restart it, and read its log."},
 
 	// IPv6 and names.
 	{Code: IPv6Host, Traits: Transient,
