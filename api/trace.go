@@ -148,6 +148,9 @@ type TraceSide struct {
 	Enter []TraceHop // from the wire to Local
 	// MACs are those of the host's interfaces.
 	MACs []string
+	// ArrivalMAC belongs to the interface on which this side has assumed that the other side's packets arrive. An older
+	// agent leaves it empty.
+	ArrivalMAC string
 	// NextHopMAC is where it sends packets for Remote, Answers are all that answer for
 	// the next hop's address, if Asked.
 	NextHopMAC string

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -88,48 +89,76 @@ func (w *tracing) sourceHost() api.TraceEnd {
 	return fromHost.from.TraceEnd
 }
 
+// sides holds the requests to the two nodes of a path, and their answers.
+type sides struct {
+	sourceSpec, destinationSpec api.TraceSideSpec
+
+	source      api.TraceSide
+	destination *api.TraceSide // nil if the destination is outside the cluster, or if its node has not answered
+	silence     *trace.Silence // why that node has not answered
+}
+
+// askBothSides asks the two nodes for their hops at the same time. It asks a node again only if the other node's answer
+// may change its hops.
+func (w *tracing) askBothSides(ctx context.Context) (s sides, err error) {
+	s.sourceSpec, s.destinationSpec = w.specs()
+	if w.to.Kind == api.TraceOutside {
+		s.source, err = w.ask(ctx, w.from, s.sourceSpec)
+		return s, err
+	}
+	var destination api.TraceSide
+	var destinationErr error
+	var asking sync.WaitGroup
+	asking.Go(func() { destination, destinationErr = w.ask(ctx, w.to, s.destinationSpec) })
+	s.source, err = w.ask(ctx, w.from, s.sourceSpec)
+	asking.Wait()
+	if err != nil {
+		return s, err
+	}
+
+	s.destinationSpec.ArrivalMAC = s.source.NextHopMAC
+	// In the tunnel, the destination's node recognises a container even behind its host's address.
+	arrivesAsHost := s.source.Masqueraded && w.to.Node != w.from.Node && !trace.ByTunnel(s.source)
+	if arrivesAsHost {
+		s.destinationSpec.Remote = w.sourceHost()
+	}
+	if destinationErr == nil && (arrivesAsHost || trace.NeedsSecondLook(destination, s.source)) {
+		destination, destinationErr = w.ask(ctx, w.to, s.destinationSpec)
+	}
+	if destinationErr == nil {
+		s.destination, s.sourceSpec.ArrivalMAC = &destination, destination.NextHopMAC
+	} else {
+		s.silence = w.explainSilence(ctx, destinationErr)
+	}
+	// A failed call to the other node may have changed the source's neighbour table too.
+	mayHaveChanged := destinationErr != nil || trace.NeedsSecondLook(s.source, destination)
+	if mayHaveChanged && !trace.ByTunnel(s.source) {
+		s.source, err = w.ask(ctx, w.from, s.sourceSpec)
+	}
+	return s, err
+}
+
 // traceFromCluster traces a connection from a container, a client or a host.
 func (w *tracing) traceFromCluster(ctx context.Context, withProbes bool) (api.Trace, error) {
-	sourceSpec, destinationSpec := w.specs()
-	source, err := w.ask(ctx, w.from, sourceSpec)
-	if err != nil {
-		return api.Trace{}, err
-	}
-	var destination *api.TraceSide
-	var silence *trace.Silence
-	if w.to.Kind != api.TraceOutside {
-		destinationSpec.ArrivalMAC = source.NextHopMAC
-		// In the tunnel, the destination's node recognises a container even behind its host's address.
-		if source.Masqueraded && w.to.Node != w.from.Node && !trace.ByTunnel(source) {
-			destinationSpec.Remote = w.sourceHost()
-		}
-		if side, err := w.ask(ctx, w.to, destinationSpec); err != nil {
-			silence = w.explainSilence(ctx, err)
-		} else {
-			destination, sourceSpec.ArrivalMAC = &side, side.NextHopMAC
-		}
-	}
-	if !trace.ByTunnel(source) { // The call to the other node has updated the source's neighbour table.
-		source, err = w.ask(ctx, w.from, sourceSpec)
-	}
+	s, err := w.askBothSides(ctx)
 	if err == nil && withProbes {
-		source, err = w.probe(ctx, source, destination, sourceSpec, destinationSpec)
+		s.source, err = w.probe(ctx, s)
 	}
 	if err != nil {
 		return api.Trace{}, err
 	}
-	source = w.withExitNode(ctx, source, sourceSpec)
-	t := trace.Join(w.from.shown(), w.to.shown(), &source, destination, silence)
+	source := w.withExitNode(ctx, s.source, s.sourceSpec)
+	t := trace.Join(w.from.shown(), w.to.shown(), &source, s.destination, s.silence)
 	joinsContainers := w.from.Kind == api.TraceContainer && w.to.Kind == api.TraceContainer
-	if t.Cause == nil && destination != nil && joinsContainers && w.from.nodeID != w.to.nodeID {
-		sourceSpec.Handshake = true
-		side, err := w.ask(ctx, w.from, sourceSpec)
+	if t.Cause == nil && s.destination != nil && joinsContainers && w.from.nodeID != w.to.nodeID {
+		s.sourceSpec.Handshake = true
+		side, err := w.ask(ctx, w.from, s.sourceSpec)
 		if err != nil {
 			return api.Trace{}, err
 		}
 		t = trace.WithHandshake(t, side)
 	}
-	return w.withConnection(ctx, t, destination), nil
+	return w.withConnection(ctx, t, s.destination), nil
 }
 
 // traceFromOutside traces a connection from outside the cluster, beginning at the container's node.
@@ -153,21 +182,20 @@ func (w *tracing) traceFromOutside(ctx context.Context) (api.Trace, error) {
 }
 
 // probe has the source send echo requests, and returns its new hops. If no request is answered, it compares the interface
-// counters of both nodes with those in source and destination, to find where the packets were lost.
-func (w *tracing) probe(
-	ctx context.Context, source api.TraceSide, destination *api.TraceSide, sourceSpec, destinationSpec api.TraceSideSpec,
-) (api.TraceSide, error) {
-	sourceSpec.Probe = true
-	after, err := w.ask(ctx, w.from, sourceSpec)
+// counters of both nodes with their earlier answers, to find where the packets were lost.
+func (w *tracing) probe(ctx context.Context, before sides) (api.TraceSide, error) {
+	spec := before.sourceSpec
+	spec.Probe = true
+	after, err := w.ask(ctx, w.from, spec)
 	if err != nil || after.Probe == nil || after.Probe.Received > 0 {
 		return after, err
 	}
 	var atDestination [2][]api.TraceCounter
-	if destination != nil {
-		again, _ := w.ask(ctx, w.to, destinationSpec) // Without its counters, only the source's count.
-		atDestination = [2][]api.TraceCounter{destination.Counters, again.Counters}
+	if before.destination != nil {
+		again, _ := w.ask(ctx, w.to, before.destinationSpec) // Without its counters, only the source's count.
+		atDestination = [2][]api.TraceCounter{before.destination.Counters, again.Counters}
 	}
-	atSource := [2][]api.TraceCounter{source.Counters, after.Counters}
+	atSource := [2][]api.TraceCounter{before.source.Counters, after.Counters}
 	after.Probe.Vanished = trace.Vanished(after.Probe.Sent, atSource, atDestination)
 	return after, nil
 }

@@ -944,6 +944,7 @@ func init() {
 		stellarv1TraceSideResponse.Port = pApiTraceHopToPStellarv1TraceHop(source.Port)
 		stellarv1TraceSideResponse.Answer = pApiTraceAnswerToPStellarv1TraceAnswer(source.Answer)
 		stellarv1TraceSideResponse.Masqueraded = source.Masqueraded
+		stellarv1TraceSideResponse.ArrivalMac = validText(source.ArrivalMAC)
 		return &stellarv1TraceSideResponse
 	}
 	FromTraceSideSpec = func(source api.TraceSideSpec) *v1.TraceSideRequest {
@@ -2045,6 +2046,7 @@ func init() {
 				apiTraceSide.Enter[j] = pStellarv1TraceHopToApiTraceHop((*source).Enter[j])
 			}
 			apiTraceSide.MACs = validTexts((*source).Macs)
+			apiTraceSide.ArrivalMAC = validText((*source).ArrivalMac)
 			apiTraceSide.NextHopMAC = validText((*source).NextHopMac)
 			apiTraceSide.Answers = validTexts((*source).Answers)
 			apiTraceSide.Asked = (*source).Asked

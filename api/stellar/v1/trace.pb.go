@@ -728,7 +728,9 @@ type TraceSideResponse struct {
 	// The result of resolve. It is missing if the resolver has not answered.
 	Answer *TraceAnswer `protobuf:"bytes,12,opt,name=answer,proto3" json:"answer,omitempty"`
 	// The packets leave the container by Docker's bridge, and so arrive with the host's address. Earlier releases omit it.
-	Masqueraded   bool `protobuf:"varint,13,opt,name=masqueraded,proto3" json:"masqueraded,omitempty"`
+	Masqueraded bool `protobuf:"varint,13,opt,name=masqueraded,proto3" json:"masqueraded,omitempty"`
+	// Of the interface on which the other side's packets are assumed to arrive. Earlier releases omit it.
+	ArrivalMac    string `protobuf:"bytes,14,opt,name=arrival_mac,json=arrivalMac,proto3" json:"arrival_mac,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -852,6 +854,13 @@ func (x *TraceSideResponse) GetMasqueraded() bool {
 		return x.Masqueraded
 	}
 	return false
+}
+
+func (x *TraceSideResponse) GetArrivalMac() string {
+	if x != nil {
+		return x.ArrivalMac
+	}
+	return ""
 }
 
 // What a container's resolver answers for a name.
@@ -1055,7 +1064,7 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\bexternal\x18\n" +
 	" \x01(\bR\bexternal\x12\x12\n" +
 	"\x04exit\x18\v \x01(\bR\x04exit\x12\x18\n" +
-	"\aresolve\x18\f \x01(\tR\aresolve\"\xde\x03\n" +
+	"\aresolve\x18\f \x01(\tR\aresolve\"\xff\x03\n" +
 	"\x11TraceSideResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\x05leave\x18\x02 \x03(\v2\x14.stellar.v1.TraceHopR\x05leave\x12*\n" +
@@ -1071,7 +1080,9 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	" \x01(\v2\x16.stellar.v1.TraceProbeR\x05probe\x12(\n" +
 	"\x04port\x18\v \x01(\v2\x14.stellar.v1.TraceHopR\x04port\x12/\n" +
 	"\x06answer\x18\f \x01(\v2\x17.stellar.v1.TraceAnswerR\x06answer\x12 \n" +
-	"\vmasqueraded\x18\r \x01(\bR\vmasqueraded\"\x92\x01\n" +
+	"\vmasqueraded\x18\r \x01(\bR\vmasqueraded\x12\x1f\n" +
+	"\varrival_mac\x18\x0e \x01(\tR\n" +
+	"arrivalMac\"\x92\x01\n" +
 	"\vTraceAnswer\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x1e\n" +
 	"\n" +

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -21,15 +22,21 @@ func Collect(ctx context.Context, f *Facts) (err error) {
 	if f.Host, err = host.Open(-1, family); err != nil {
 		return err
 	}
+	nextHop, uplink := f.nextHopAddr(), f.Uplink()
+	usesARP := nextHop.Is4() && uplink.Running() && len(uplink.HardwareAddr) > 0
+	var reading sync.WaitGroup
+	reading.Go(func() { f.readContainer(ctx, family) })
+	if usesARP {
+		reading.Go(func() { f.askNextHop(ctx, uplink.Name, nextHop) })
+	}
 	// What cannot be read of the filters is a warning of their hops, so that the other hops are still shown.
-	containerRead := make(chan struct{})
-	go func() {
-		defer close(containerRead)
-		f.readContainer(ctx, family)
-	}()
 	_ = f.Host.ReadFilters(ctx)
-	<-containerRead
-	return errors.Join(f.readPeerRoute(), f.askNextHop(ctx))
+	reading.Wait()
+	err = f.readPeerRoute()
+	if usesARP { // The answers may have changed the neighbour entry.
+		err = errors.Join(err, f.Host.Refresh())
+	}
+	return err
 }
 
 func (f *Facts) readContainer(ctx context.Context, family int) {
@@ -69,16 +76,11 @@ func (f *Facts) readPeerRoute() error {
 	return err
 }
 
-// askNextHop fills in Answers and Asked.
-func (f *Facts) askNextHop(ctx context.Context) error {
-	addr, uplink := f.nextHopAddr(), f.Uplink()
-	if !addr.Is4() || !uplink.Running() || len(uplink.HardwareAddr) == 0 {
-		return nil
-	}
+// askNextHop fills in Answers and Asked. Of the host's snapshot, it reads only the links and addresses.
+func (f *Facts) askNextHop(ctx context.Context, uplink string, addr netip.Addr) {
 	subnets := map[netip.Addr]netip.Prefix{f.NextHop: f.PeerSubnet}
-	answers, err := WhoHas(ctx, f.Host, uplink.Name, f.HostIP, []netip.Addr{addr}, subnets)
+	answers, err := WhoHas(ctx, f.Host, uplink, f.HostIP, []netip.Addr{addr}, subnets)
 	f.Answers, f.Asked = answers[addr], err == nil // Without a request, only the neighbour entry counts.
-	return f.Host.Refresh()                        // The answers may have changed that entry.
 }
 
 // Close releases the snapshots. It returns an error if the kernel has not answered a route lookup.

@@ -76,6 +76,15 @@ func ByTunnel(side api.TraceSide) bool {
 	return slices.ContainsFunc(side.Leave, func(h api.TraceHop) bool { return h.What == whatTunnel })
 }
 
+// NeedsSecondLook reports whether a side may evaluate differently now that the other side has answered. That is so if the
+// other side sends to another interface than assumed, or if ARP has not confirmed the neighbour entry, which the other
+// side's packets may have changed.
+func NeedsSecondLook(side, other api.TraceSide) bool {
+	arrivesElsewhere := slices.Contains(side.MACs, other.NextHopMAC) && other.NextHopMAC != side.ArrivalMAC
+	isUnconfirmed := side.Asked && !slices.Equal(side.Answers, []string{side.NextHopMAC})
+	return arrivesElsewhere || isUnconfirmed
+}
+
 // confirm returns a side's outgoing hops, completed with what the other node has answered, or with its silence.
 func confirm(side, other *api.TraceSide, peer api.TraceEnd, silent *Silence) []api.TraceHop {
 	hops := slices.Clone(side.Leave)

@@ -15,7 +15,7 @@ func Side(f *Facts) *api.TraceSide {
 	s := &api.TraceSide{
 		Node: f.Node, Leave: outbound(f), Enter: append(inbound(f), Names(f)...),
 		NextHopMAC: nextHop.MAC, Static: nextHop.Permanent, Answers: f.Answers, Asked: f.Asked,
-		Masqueraded: !f.Answering && f.leavesByPlainBridge(),
+		Masqueraded: !f.Answering && f.leavesByPlainBridge(), ArrivalMAC: f.arrival().HardwareAddr.String(),
 	}
 	for _, l := range f.Host.Links {
 		if l.Group != noderules.LinkGroup && len(l.HardwareAddr) == 6 {

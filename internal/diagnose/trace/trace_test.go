@@ -221,3 +221,38 @@ func hosts() api.Trace {
 	}
 	return Join(a.Local, b.Local, Side(a), Side(b), nil)
 }
+
+func TestNeedsSecondLook(t *testing.T) {
+	t.Parallel()
+	const secondMAC = "52:54:00:00:00:a9"
+	addInterface := func(a *Facts) { onHost(a).AddLink("eth1", "device", secondMAC) }
+	sendTo := func(b *Facts, mac string) {
+		b.Answers = []string{mac}
+		onHost(b).SetNeighbour("eth0", "192.0.2.1", mac, unix.NUD_REACHABLE)
+	}
+	for _, tt := range []struct {
+		name string
+		edit func(a, b *Facts)
+		want bool // for a's side
+	}{
+		{"healthy", func(_, _ *Facts) {}, false},
+		{"an unused interface", func(a, _ *Facts) { addInterface(a) }, false},
+		{"b sends to a router", func(_, b *Facts) { sendTo(b, wrongMAC) }, false},
+		{"b sends to another interface", func(a, b *Facts) { addInterface(a); sendTo(b, secondMAC) }, true},
+		{"a knows that interface", func(a, b *Facts) { addInterface(a); sendTo(b, secondMAC); a.ArrivalMAC = secondMAC }, false},
+		{"nobody answers ARP", func(a, _ *Facts) { a.Answers = nil }, true},
+		{"ARP contradicts the entry", func(a, _ *Facts) { a.Answers = []string{wrongMAC} }, true},
+		{"two machines answer ARP", func(a, _ *Facts) { a.Answers = append(a.Answers, wrongMAC) }, true},
+	} {
+		a, b := healthy("a"), healthy("b")
+		tt.edit(a, b)
+		if got := NeedsSecondLook(*Side(a), *Side(b)); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+		}
+	}
+	older := Side(healthy("a"))
+	older.ArrivalMAC = ""
+	if !NeedsSecondLook(*older, *Side(healthy("b"))) {
+		t.Error("an older agent, which does not name the interface, is not asked again")
+	}
+}
