@@ -49,7 +49,11 @@ func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport
 		services, _ = b.node.Services(ctx, "") // It fails only while the node is not ready.
 		external = b.checkExternal(ctx, services.External)
 	})
-	r, err := b.checkHosts(ctx, allNodes)
+	checkHosts := b.checkSettled
+	if allNodes {
+		checkHosts = b.checkAllHosts
+	}
+	r, err := checkHosts(ctx)
 	collecting.Wait()
 	if p, notYet := b.parts(); notYet == nil {
 		r.Advice = append(r.Advice, check.StoppedServiceNotes(services.Items, p.Networks.Placements())...)
@@ -57,17 +61,28 @@ func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport
 	return check.WithExternal(check.WithServices(r, services.Items), external), err
 }
 
-// checkHosts checks this host, and with allNodes has the other nodes check theirs.
-func (b *Backend) checkHosts(ctx context.Context, allNodes bool) (api.CheckReport, error) {
-	own, err := b.checkSettled(ctx)
+// checkAllHosts checks this host, and has the other nodes check theirs at the same time.
+func (b *Backend) checkAllHosts(ctx context.Context) (api.CheckReport, error) {
+	var own api.CheckReport
+	var err error
+	var checking sync.WaitGroup
+	checking.Go(func() { own, err = b.checkSettled(ctx) })
+	if _, notYet := b.parts(); notYet != nil {
+		checking.Wait() // The check waits for a node that is starting, which cannot call its peers yet.
+	}
+	p, notYet := b.parts()
+	if notYet != nil || p.Removed() != nil {
+		checking.Wait()
+		return own, err
+	}
+	answers := membership.AskPeers(ctx, p, checkTimeout, func(ctx context.Context, c *client.Client) (api.CheckReport, error) {
+		return c.CheckHost(ctx, false)
+	})
+	checking.Wait()
 	if err != nil {
 		return own, err
 	}
-	p, notYet := b.parts()
-	if !allNodes || notYet != nil || p.Removed() != nil {
-		return own, nil
-	}
-	for _, a := range membership.AskPeers(ctx, p, checkTimeout, func(ctx context.Context, c *client.Client) (api.CheckReport, error) { return c.CheckHost(ctx, false) }) {
+	for _, a := range answers {
 		node := api.CheckedNode{Node: a.Node.Name}
 		switch {
 		case a.Err == nil:

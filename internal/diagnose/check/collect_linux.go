@@ -1,13 +1,16 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
@@ -15,6 +18,8 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/inuse"
+	"stellar.io/stellar/internal/linux/kernelprobe"
+	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 )
@@ -56,6 +61,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	if err := c.look(ctx); err != nil {
 		return f, err
 	}
+	awaitSlowSteps := c.startSlowSteps(ctx)
 	c.doubt("filters", f.ReadFilters(ctx))
 	c.doubt("containers' neighbours", c.residents(ctx))
 	c.doubt("inside containers", c.containers(ctx))
@@ -66,15 +72,47 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.sourceRouting()
 	c.doubt("guard", c.guard(ctx))
 	c.doubt("allowed sources", c.ingress(ctx))
-	c.doubt("arp", c.answers(ctx))
 	c.doubt("large packets", c.pathMTUs(ctx))
 	c.doubt("addresses in use", c.uses())
 	c.doubt("published ports", c.shadowed())
-	c.doubt("runtime", c.runtimes(ctx))
 	c.doubt("IPv6", c.ipv6(ctx))
 	c.doubt("routes", errors.Join(f.LookupErr(), f.IPv6.LookupErr()))
 	c.machine()
+	awaitSlowSteps()
 	return f, ctx.Err()
+}
+
+// startSlowSteps starts the steps that mostly wait: for ARP replies, for the kernel's trials, and for the runtimes'
+// versions. They read a copy of the facts so far. The caller must call await, which adds their results.
+func (c *collector) startSlowSteps(ctx context.Context) (await func()) {
+	known := *c.f
+	known.Peers = slices.Clone(known.Peers)
+	var answers map[netip.Addr][]string
+	var kernel kernelprobe.Result
+	var runtimes []Runtime
+	var kernelErr, runtimeErr error
+	var steps sync.WaitGroup
+	steps.Go(func() { kernel, kernelErr = kernelprobe.Run(known.wantsFeature) })
+	steps.Go(func() { runtimes, runtimeErr = runtimesOf(ctx, known.Machine.Containerd.PID) })
+	namespace, arpErr := nsx.Current() // A new goroutine may run in another network namespace.
+	if arpErr == nil {
+		steps.Go(func() {
+			defer namespace.Close()
+			arpErr = nsx.Do(netns.NsHandle(namespace.Fd()), func() (err error) {
+				answers, err = known.askUplinks(ctx)
+				return err
+			})
+		})
+	}
+	return func() {
+		steps.Wait()
+		m := &c.f.Machine
+		c.f.Answers, m.Runtimes = answers, runtimes
+		m.Missing, m.InContainer, m.Ptrace = kernel.Missing, kernel.InContainer, cmp.Or(kernel.Ptrace, m.Ptrace)
+		c.doubt("arp", arpErr)
+		c.doubt("runtime", runtimeErr)
+		c.doubt("kernel features", kernelErr)
+	}
 }
 
 // openSnapshot takes the IPv4 snapshot of the host. The caller must call f.Close.

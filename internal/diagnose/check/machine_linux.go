@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -11,7 +10,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/linux/kernelprobe"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/routes"
@@ -24,9 +22,6 @@ func (c *collector) machine() {
 	if unix.Uname(&name) == nil {
 		m.Release = unix.ByteSliceToString(name.Release[:])
 	}
-	probed, err := kernelprobe.Run(c.f.wantsFeature)
-	c.doubt("kernel features", err)
-	m.Missing, m.InContainer, m.Ptrace = probed.Missing, probed.InContainer, cmp.Or(probed.Ptrace, m.Ptrace)
 	c.dataDir()
 	for _, p := range c.g.Needs {
 		if taken, by := listener(p.Address); taken {

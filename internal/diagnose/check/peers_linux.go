@@ -18,9 +18,9 @@ import (
 // maxARPTargets limits the addresses that are queried on one uplink.
 const maxARPTargets = 1024
 
-// answers sends ARP requests on the uplinks for the peers' addresses, and for this node's own.
-func (c *collector) answers(ctx context.Context) error {
-	f, own := c.f, c.f.Address.Addr()
+// askUplinks sends ARP requests on the uplinks for the peers' addresses, and for this node's own. It returns Facts.Answers.
+func (f *Facts) askUplinks(ctx context.Context) (map[netip.Addr][]string, error) {
+	own := f.Address.Addr()
 	targets := map[string][]netip.Addr{f.LinkWith(own): {own}}
 	for _, r := range f.Routes {
 		if r.Gateway.Is4() && len(targets[r.Device]) < maxARPTargets && !slices.Contains(targets[r.Device], r.Gateway) {
@@ -33,7 +33,7 @@ func (c *collector) answers(ctx context.Context) error {
 			subnets[p.Address.Addr()] = p.Subnet
 		}
 	}
-	f.Answers = map[netip.Addr][]string{}
+	answers := map[netip.Addr][]string{}
 	for dev, addrs := range targets {
 		if l, _ := f.Link(dev); !l.Running() {
 			continue
@@ -43,13 +43,13 @@ func (c *collector) answers(ctx context.Context) error {
 			continue
 		}
 		if err != nil {
-			return err
+			return answers, err
 		}
 		for _, addr := range addrs {
-			f.Answers[addr] = found[addr]
+			answers[addr] = found[addr]
 		}
 	}
-	return nil
+	return answers, nil
 }
 
 // residentsMost bounds how many containers are asked.

@@ -30,17 +30,17 @@ const (
 	versionPatience = 5 * time.Second
 )
 
-// runtimes looks for the programs that containerd starts containers with: those that
+// runtimesOf looks for the programs that containerd starts containers with: those that
 // its configuration names, and the one that its shim takes by default. They are asked
 // for their version in containerd's own environment, which is how stellar-runc is
 // asked for what it becomes. Without a containerd nothing is known of either.
-func (c *collector) runtimes(ctx context.Context) error {
-	if c.f.Machine.Containerd.PID <= 0 {
-		return nil
+func runtimesOf(ctx context.Context, containerdPID int) ([]Runtime, error) {
+	if containerdPID <= 0 {
+		return nil, nil
 	}
-	d, err := daemonOf(c.f.Machine.Containerd.PID)
+	d, err := daemonOf(containerdPID)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	root := d.root
 	if other := os.Getenv(rootEnv); other != "" {
@@ -48,10 +48,10 @@ func (c *collector) runtimes(ctx context.Context) error {
 	}
 	texts, unread := config.ContainerdTexts(root, d.config) // without any it has its defaults
 	if len(texts) == 0 && unread != nil {
-		return unread
+		return nil, unread
 	}
-	c.f.Machine.Runtimes, err = d.look(ctx, named(bytes.Join(texts, []byte("\n"))))
-	return errors.Join(err, unread)
+	found, err := d.look(ctx, named(bytes.Join(texts, []byte("\n"))))
+	return found, errors.Join(err, unread)
 }
 
 // daemon is a containerd, as its process says.
