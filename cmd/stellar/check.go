@@ -117,16 +117,22 @@ func (c *checkCmd) shownNotes(r api.CheckReport) []string {
 // checkWithAgent returns the agent's report, and adds the findings that need the compose files.
 func (c *checkCmd) checkWithAgent(ctx context.Context, cl *client.Client) (api.CheckReport, error) {
 	program := engine.Find()[engine.Docker]
-	// Both calls may wait for a silent node, so they run concurrently.
+	// These calls run docker, or may wait for a silent node, so they run concurrently.
 	var unconnected docker.Unconnected
+	var projects docker.ProjectChecks
+	var projectsErr error
 	var finding sync.WaitGroup
 	finding.Go(func() { unconnected = docker.FindUnconnected(ctx, cl, program) })
+	finding.Go(func() { projects, projectsErr = docker.CheckProjects(ctx, cl, program) })
 	report, err := cl.CheckHost(ctx, c.allNodes)
 	finding.Wait()
 	if err != nil {
 		return report, err
 	}
-	docker.CheckProjects(ctx, cl, program, &report)
+	if projectsErr != nil { // CheckHost has waited for an agent that was starting.
+		projects, _ = docker.CheckProjects(ctx, cl, program) // An agent without a cluster has no projects.
+	}
+	projects.AddTo(&report)
 	docker.AdviseProfiles(ctx, cl, program, &report)
 	unconnected.AddTo(&report)
 	return report, nil

@@ -23,19 +23,31 @@ import (
 	"stellar.io/stellar/internal/project"
 )
 
-// CheckProjects compares this machine's projects with their compose files, and adds warnings to the report. It checks:
+// ProjectChecks is the result of CheckProjects. The zero value has no projects.
+type ProjectChecks struct {
+	placements []api.Placement
+	checks     []*projectCheck
+}
+
+// CheckProjects compares this machine's projects with their compose files. It checks:
 //   - each project's networks;
 //   - the override file that Stellar saved;
 //   - settings that do not work when a project spans several machines.
 //
-// If a project cannot be read, CheckProjects adds a note. `docker` is the path of the docker program, or "" if Docker
-// is not installed.
+// `docker` is the path of the docker program, or "" if Docker is not installed. CheckProjects fails while the agent is
+// starting, or has not joined a cluster.
 //
 // The agent cannot run this check, because the agent cannot read compose files in home directories.
-func CheckProjects(ctx context.Context, cl *client.Client, docker string, report *api.CheckReport) {
-	// Placements fails if the agent has not joined a cluster. There are then no projects to check.
-	all, _ := cl.Placements(ctx)
-	isDown := reportsDockerDown(*report)
+func CheckProjects(ctx context.Context, cl *client.Client, docker string) (ProjectChecks, error) {
+	all, err := cl.Placements(ctx)
+	if err != nil {
+		return ProjectChecks{}, err
+	}
+	status, err := cl.Status(ctx)
+	if err != nil {
+		return ProjectChecks{}, err
+	}
+	_, isDown := status.Check(cause.DockerDown) // See reportsDockerDown.
 	var checks []*projectCheck
 	var group errgroup.Group
 	group.SetLimit(4)
@@ -56,7 +68,12 @@ func CheckProjects(ctx context.Context, cl *client.Client, docker string, report
 		}
 	}
 	_ = group.Wait() // Each check keeps its own error.
-	for _, k := range checks {
+	return ProjectChecks{placements: all, checks: checks}, nil
+}
+
+// AddTo adds the warnings to the report, and a note for each project that could not be read.
+func (c ProjectChecks) AddTo(report *api.CheckReport) {
+	for _, k := range c.checks {
 		for _, f := range slices.Concat(k.findings, k.hazardFindings()) {
 			f.Node = report.Node
 			report.Items = append(report.Items, f)
@@ -67,7 +84,7 @@ func CheckProjects(ctx context.Context, cl *client.Client, docker string, report
 	}
 	var others []string
 	for _, n := range report.Nodes {
-		if slices.ContainsFunc(all, func(p api.Placement) bool { return !p.Local && p.Node == n.Node && len(p.Services) > 0 }) {
+		if slices.ContainsFunc(c.placements, func(p api.Placement) bool { return !p.Local && p.Node == n.Node && len(p.Services) > 0 }) {
 			others = append(others, n.Node)
 		}
 	}

@@ -26,8 +26,13 @@ type Containers []Container
 // stopped container.
 func Of(list api.ServiceList) Containers {
 	all := Containers(slices.Clone(list.DockerContainers))
+	type key struct{ node, id string }
+	listed := map[key]bool{}
+	for _, c := range all {
+		listed[key{c.Node, c.Container}] = c.Container != ""
+	}
 	for _, s := range list.Items {
-		if _, known := all.Find(s.Node, s.Container); known || s.Project == "" {
+		if s.Project == "" || listed[key{s.Node, s.Container}] {
 			continue
 		}
 		all = append(all, Container{
@@ -64,11 +69,12 @@ func (all Containers) Between(client, server Container) (Gap, bool) {
 	if !canConnect(client) || !canConnect(server) {
 		return Gap{}, false
 	}
-	if Shared(client.Networks, server.Networks) != "" || all.hasOwnCopy(client, server) {
+	possible := candidates(client, server)
+	if len(possible) == 0 || Shared(client.Networks, server.Networks) != "" || all.hasOwnCopy(client, server) {
 		return Gap{}, false
 	}
 	var found []Gap
-	for _, g := range candidates(client, server) {
+	for _, g := range possible {
 		owner := all.ownerOf(g.Network)
 		isOwn := sameProject(client, server) && owner == client.Project
 		switch {
