@@ -17,24 +17,32 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestHandoverIsRetried checks that the RelayKeeper retries a request that timed out, both after Set and after Resend.
-func TestHandoverIsRetried(t *testing.T) {
-	t.Parallel()
+// mockRelayServer serves control.PathRelay with the handler, and returns its socket. It asks for no TCP sockets.
+func mockRelayServer(t *testing.T, handler http.HandlerFunc) string {
+	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
+	mux := http.NewServeMux()
+	mux.Handle(control.PathRelay, handler)
+	mux.HandleFunc(control.PathRelayTCP, func(http.ResponseWriter, *http.Request) {})
+	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
+	server.Start()
+	t.Cleanup(server.Close)
+	return socket
+}
+
+// TestHandoverIsRetried checks that the RelayKeeper retries a request that timed out, both after Set and after Resend.
+func TestHandoverIsRetried(t *testing.T) {
+	t.Parallel()
 	var requests atomic.Int32
-	mux := http.NewServeMux() // like a server of an earlier release, the mock does not serve PathRelayTCP
-	mux.HandleFunc(control.PathRelay, func(http.ResponseWriter, *http.Request) {
+	socket := mockRelayServer(t, func(http.ResponseWriter, *http.Request) {
 		if requests.Add(1)%2 == 1 {
 			<-t.Context().Done()
 		}
 	})
-	busy := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
-	busy.Start()
-	t.Cleanup(busy.Close)
 	k := NewRelayKeeper(socket, slog.New(slog.DiscardHandler))
 	var tasks sync.WaitGroup
 	tasks.Go(func() { _ = k.Run(t.Context()) }) // Run always returns nil
@@ -59,26 +67,16 @@ func TestHandoverIsRetried(t *testing.T) {
 // repeats the request.
 func TestRefusedHandoverIsRetried(t *testing.T) {
 	t.Parallel()
-	socket := filepath.Join(t.TempDir(), "s")
-	l, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var requests atomic.Int32
-	mux := http.NewServeMux()
-	mux.HandleFunc(control.PathRelay, func(w http.ResponseWriter, _ *http.Request) {
+	socket := mockRelayServer(t, func(w http.ResponseWriter, _ *http.Request) {
 		if requests.Add(1) == 1 {
 			w.WriteHeader(http.StatusBadRequest)
 		}
 	})
-	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
-	server.Start()
-	t.Cleanup(server.Close)
 	k := NewRelayKeeper(socket, slog.New(slog.DiscardHandler))
 	if err := k.Set(t.Context(), control.Relay{Owner: "app"}, os.Getpid(), func() bool { return false }); err == nil {
 		t.Error("Set did not report the refusal")
 	}
-	// Like a server of an earlier release, the mock does not serve PathRelayTCP. That must not count as a refusal.
 	if err := k.sendUnsent(t.Context()); err != nil || requests.Load() != 2 {
 		t.Errorf("after the retry: %d requests, %v; want 2 requests and no error", requests.Load(), err)
 	}
@@ -88,15 +86,9 @@ func TestRefusedHandoverIsRetried(t *testing.T) {
 func TestBurstIsRegisteredTogether(t *testing.T) {
 	t.Parallel()
 	const containers = 8
-	socket := filepath.Join(t.TempDir(), "s")
-	l, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var requests atomic.Int32
 	allArrived := make(chan struct{})
-	mux := http.NewServeMux()
-	mux.HandleFunc(control.PathRelay, func(_ http.ResponseWriter, _ *http.Request) {
+	socket := mockRelayServer(t, func(_ http.ResponseWriter, _ *http.Request) {
 		if requests.Add(1) == containers {
 			close(allArrived)
 		}
@@ -105,9 +97,6 @@ func TestBurstIsRegisteredTogether(t *testing.T) {
 		case <-t.Context().Done():
 		}
 	})
-	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
-	server.Start()
-	t.Cleanup(server.Close)
 	k := NewRelayKeeper(socket, slog.New(slog.DiscardHandler))
 	k.AllowSlowServer(wait.Timeout)
 	var starts sync.WaitGroup
