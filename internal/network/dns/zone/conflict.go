@@ -69,10 +69,11 @@ func (in Inventory) clientsByNetwork(z *Zone) map[string][]sampleClient {
 // firstConflict returns a meaning of the name that is ambiguous for one of the clients. If there is none, it returns one in
 // which a stopped container keeps the name from a running one.
 func (z *Zone) firstConflict(full string, clients []sampleClient) (conflict Meaning, found bool) {
-	if len(z.appendClaims(nil, full, &view{})) < 2 {
+	claims := z.appendClaims(nil, full, &view{})
+	if len(claims) < 2 {
 		return conflict, false
 	}
-	for _, c := range clients {
+	for _, c := range z.clientsAtRisk(clients, claims) {
 		m := z.meaningOf(full, &view{sender: c.client}, new(claimBuffer))
 		isOfOtherEngine := func(claim Claim) bool { return !claim.isDocker }
 		dockerAnswers := c.isDocker && m.scope == onMachine && !slices.ContainsFunc(m.Claims, isOfOtherEngine)
@@ -84,6 +85,29 @@ func (z *Zone) firstConflict(full string, clients []sampleClient) (conflict Mean
 		}
 	}
 	return conflict, found
+}
+
+// clientsAtRisk reduces the clients to those that differ for one name, and may have a conflict. Without it, a name such as
+// web in a proxy's network would cost the square of the number of projects.
+func (z *Zone) clientsAtRisk(clients []sampleClient, claims []Claim) (atRisk []sampleClient) {
+	hasClaim, runsOwn := map[string]bool{}, map[client]bool{}
+	for _, claim := range claims {
+		hasClaim[claim.Owner.Project] = true
+		isOfUnsplitProject := claim.Owner.Project != "" && len(z.splits[claim.Owner.Project]) == 0
+		if claim.Runs() && isOfUnsplitProject {
+			runsOwn[client{node: claim.Node, namespace: claim.Owner.Namespace, project: claim.Owner.Project}] = true
+		}
+	}
+	seen := map[sampleClient]bool{}
+	for _, c := range clients {
+		if !hasClaim[c.project] { // The client gets the same answer as one outside any project.
+			c.project = ""
+		}
+		if !runsOwn[c.client] && !seen[c] { // Within an unsplit project, the containers of one name never collide.
+			seen[c], atRisk = true, append(atRisk, c)
+		}
+	}
+	return atRisk
 }
 
 // isExpected returns Conflict.IsExpected for a name without an address.
