@@ -190,9 +190,15 @@ func uninstall(home, server, keeper *terminal) {
 // joinProxy starts the blog's proxy on a new server. The guides ask for that in words.
 const joinProxy = "stellar compose up -d --join proxy"
 
+// backupSteps returns the steps that make a backup and fetch it. The section's last block is a file for cron.
+func backupSteps(t testing.TB) []tutorialStep {
+	t.Helper()
+	return readSteps(t, clusterGuide, "Back up", 3)[:2]
+}
+
 // replace backs the server up, loses it, and returns its replacement.
 func (r *guideReader) replace(server, home *terminal, install []tutorialStep) *terminal {
-	typeSteps(server.t, readSection(server.t, clusterGuide, "Back up"), map[string][]*terminal{"on the server": {server}, "at home": {home}})
+	typeSteps(server.t, backupSteps(server.t), map[string][]*terminal{"on the server": {server}, "at home": {home}})
 	server.powerOff()
 	next := r.machine("second", 2)
 	for _, step := range install {

@@ -121,7 +121,7 @@ func (u *terminal) boot() {
 
 // restoreServer types the guide that backs up the server, and that replaces a lost server by a machine with another address.
 func (h *fullHomelab) restoreServer() {
-	h.follow(readSection(h.t, clusterGuide, "Back up")...)
+	h.follow(backupSteps(h.t)...)
 	h.server.powerOff()
 
 	h.server, h.serverAddress = h.reader.machine("server", 2), secondServerAddress
