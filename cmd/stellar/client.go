@@ -36,8 +36,8 @@ func (a *app) clientAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add a client and print its WireGuard configuration", Args: cobra.ExactArgs(1),
 		Long: "Prints only the WireGuard configuration. Save it: it holds the only copy of the private\n" +
-			"key. The client connects to one node, and has the same access as a container in the network\n" +
-			"default: it reaches that network, the networks that a grant opens to it, and the programs\n" +
+			"key. The client connects to one node, and has an address in the network default.\n" +
+			"It reaches that network, the networks that a grant opens to it, and the programs\n" +
 			"and published ports of every machine. The command lists them on standard error.\n\n" +
 			"AllowedIPs lists the cluster's range and the existing networks outside it. If you later\n" +
 			"create a network outside that range, add its prefix to AllowedIPs.\n\n" +

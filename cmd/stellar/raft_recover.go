@@ -22,7 +22,7 @@ func (a *app) raftRecoverCommand() *cobra.Command {
 		Use: "recover", Short: "Rebuild the cluster from this node after permanent quorum loss", Args: cobra.NoArgs,
 		Long: "Use it when a majority of the voters is gone and will not return:\n\n" +
 			"  1. Stop the agents. Agents of followers may keep running: they have no Raft log.\n" +
-			"  2. Run this command with --dry-run on every remaining node.\n" +
+			"  2. Run this command with --dry-run on every remaining control node.\n" +
 			"  3. Among the voters, pick the highest term, then the highest index.\n" +
 			"  4. Run this command on that node, and start the agents.\n\n" +
 			"The store is copied first. The node becomes the only voter of a new generation. Other nodes\n" +
