@@ -113,7 +113,7 @@ func (n *node) attachNamespaces(count int) error {
 		if err != nil {
 			return err
 		}
-		n.t.Cleanup(func() { namespace.Close() })
+		n.t.Cleanup(func() { _ = namespace.Close() }) // A namespace has no data to flush.
 		name, path := fmt.Sprintf("%s-%d", n.name, i), fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), namespace.Fd())
 		attachment := api.Attachment{Network: "bench", ContainerID: name, Ifname: "eth0", NetNS: path}
 		if err := n.ask(func(ctx context.Context, c *client.Client) error {
