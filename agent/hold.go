@@ -12,7 +12,7 @@ import (
 // Hold stops the init process of an armed container before its program's first
 // instruction, until Release; see package hold. No method blocks.
 type Hold interface {
-	// Arm is idempotent. A hold lasts for the longest of its own deadline and those that Arm has named meanwhile.
+	// Arm is idempotent. A hold lasts for the default deadline, or for any longer deadline that Arm names meanwhile.
 	Arm(key events.Key, deadline time.Duration)
 	Disarm(key events.Key)
 	// Second announces pid as the container's init process, in case the hold missed its start.

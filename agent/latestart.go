@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// startState is what evaluateStart remembers about a container between passes.
+// startState holds the facts that evaluateStart keeps about a container between passes.
 type startState struct {
 	// expected is true if this agent knew of the container's networks before the task began. It is false for a task that
 	// began while no agent ran, and for a running container that was attached later.

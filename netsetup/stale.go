@@ -14,7 +14,7 @@ import (
 type staleAddr struct {
 	owner ipam.Owner
 	ports []publish.Port // that led to the address
-	// translated is true for a lease on a managed Docker bridge. dockerAddr is what it was translated to, if that is known.
+	// translated is true for a lease on a managed Docker bridge. dockerAddr is the lease's Docker address, if known.
 	translated bool
 	dockerAddr netip.Addr
 

@@ -150,7 +150,9 @@ func (w *tracing) traceFromCluster(ctx context.Context, withProbes bool) (api.Tr
 	source := w.withExitNode(ctx, s.source, s.sourceSpec)
 	t := trace.Join(w.from.shown(), w.to.shown(), &source, s.destination, s.silence)
 	joinsContainers := w.from.Kind == api.TraceContainer && w.to.Kind == api.TraceContainer
-	if t.Cause == nil && s.destination != nil && joinsContainers && w.from.nodeID != w.to.nodeID {
+	isHealthy := t.Cause == nil && s.destination != nil
+	crossesNodes := w.from.nodeID != w.to.nodeID
+	if isHealthy && joinsContainers && crossesNodes {
 		s.sourceSpec.Handshake = true
 		side, err := w.ask(ctx, w.from, s.sourceSpec)
 		if err != nil {

@@ -30,7 +30,7 @@ const (
 	versionPatience = 5 * time.Second
 )
 
-// runtimesOf looks for the programs that containerd starts containers with: those that
+// runtimesOf looks for the programs that containerd starts containers with: the runtimes that
 // its configuration names, and the one that its shim takes by default. They are asked
 // for their version in containerd's own environment, which is how stellar-runc is
 // asked for what it becomes. Without a containerd nothing is known of either.

@@ -202,7 +202,7 @@ var ErrRunning = errors.New("hold: runs already")
 func (h *Holder) Run(ctx context.Context) error { return h.run(ctx) }
 
 // Arm lets each next init of k be held, until Disarm; also one that is parked
-// already. The deadline is at least that of the Config. It is idempotent; a repeated
+// already. The deadline is at least Config.Deadline. Arm is idempotent; a repeated
 // call changes the deadline of holds to come, and may extend the present one. It does not block.
 func (h *Holder) Arm(k Key, deadline time.Duration) {
 	if !plain(k.Namespace) || !plain(k.ID) {

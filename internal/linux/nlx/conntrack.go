@@ -96,7 +96,9 @@ func (c *Conn) DeleteFlows(sources, destinations []netip.Addr, confirm func(neti
 	}
 	isSource, isDestination := in(sources), in(destinations)
 	return c.deleteFlows(filters, func(f Flow) bool {
-		return isSource(f.Src.Addr()) || isSource(f.ReplySrc.Addr()) || isDestination(f.Dst.Addr()) || isDestination(f.ReplyDst)
+		hasSource := isSource(f.Src.Addr()) || isSource(f.ReplySrc.Addr())
+		hasDestination := isDestination(f.Dst.Addr()) || isDestination(f.ReplyDst)
+		return hasSource || hasDestination
 	})
 }
 

@@ -104,7 +104,7 @@ func (s *Section) InDoubt() bool {
 }
 
 // Install writes the tables, unless the kernel has all their chains and rules. It is for a short-lived keeper, such as
-// that of a container's namespace. Unlike Sync, it does not read the tables back, so Restore does not repair them.
+// the keeper of a container's namespace. Unlike Sync, Install does not read the tables back, so Restore does not repair them.
 func (s *Section) Install(tables []Table) error {
 	s.keeper.mu.Lock()
 	defer s.keeper.mu.Unlock()

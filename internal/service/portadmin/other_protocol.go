@@ -27,7 +27,7 @@ func withOtherProtocol(all []ipam.PortForward, f ipam.PortForward) (others []ipa
 }
 
 // splitOtherProtocol divides the ports that have a removed port's number for the other protocol. Unless the typed port
-// names a protocol, those with the same target are its companions, and are removed with it. A port with another target,
+// names a protocol, the ports with the same target are its companions, and are removed with it. A port with another target,
 // such as a VPN at 443/udp, always remains.
 func splitOtherProtocol(all []ipam.PortForward, removed ipam.PortForward, typed string) (companions, remaining []ipam.PortForward) {
 	namesProtocol := strings.Contains(typed, "/")

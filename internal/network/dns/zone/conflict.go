@@ -87,7 +87,7 @@ func (z *Zone) firstConflict(full string, clients []sampleClient) (conflict Mean
 	return conflict, found
 }
 
-// clientsAtRisk reduces the clients to those that differ for one name, and may have a conflict. Without it, a name such as
+// clientsAtRisk returns one client for each answer to a name that may be a conflict. With all clients, a name such as
 // web in a proxy's network would cost the square of the number of projects.
 func (z *Zone) clientsAtRisk(clients []sampleClient, claims []Claim) (atRisk []sampleClient) {
 	hasClaim, runsOwn := map[string]bool{}, map[client]bool{}
